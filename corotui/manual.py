@@ -21,13 +21,14 @@ FINDING_PAGES = {
     "split-brain waits-for-all",
     "recovery": "change-",
     "troubleshooting": "resource-failed resource-stopped",
-    "node-return": "data-crashed data-disk-full data-diverged data-locked failed-stop-outdated fencing-loop "
-    "repair-hold return-unsafe",
+    "node-return": "data-crashed data-disk-full data-diverged data-locked data-missing failed-stop-outdated "
+    "fencing-loop repair-hold return-unsafe",
     "incidents": "incident lost-lately",
     "replication": "replica- replication- resource-standby-unfit writes-blocked",
     "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "
     "failure- fence-race fencing-timeout-short link-latency monitor-fences needs-repair not-started-at-boot "
     "quorum-device-critical quorum-policy review- token-long",
+    "stability": "token-margin-thin",
     "fence-devices": "fence- fencing-off node-unfenceable",
     "resets": "dlm- sbd- unclean-unfenceable",
     "pacemaker-changes": "fencing-unknown shutdown-blocked",

@@ -43,6 +43,7 @@ OFFLINE_COMMANDS = {
         "stack.pacemaker.input_changes",
         "stack.pacemaker.values",
         "monitor.json_form",
+        "monitor.stability",
     ),
     "review --from CONF": (*CIB, "stack.logs", "setup.network.shared_interfaces"),
     "doctor --from LOG": (

@@ -11,10 +11,11 @@ from corotui.cli.output import Output
 from corotui.cluster.text import lines_of
 from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
-from corotui.console.render.overview import render_nodes
+from corotui.console.render.overview import render_nodes, render_stability
 from corotui.console.render.ring import render_ring
 from corotui.monitor.health import cluster_health
 from corotui.monitor.model import Ring
+from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_votes
 from corotui.stack.pacemaker.releases import describe_untested
@@ -30,11 +31,12 @@ def ring_exit_code(ring: Ring) -> int:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
     context = out.context(now)
-    page = render_ring(replace(ring, findings=()), (), {}, context)
+    page = render_ring(replace(ring, findings=()), (), context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
     headline = textwrap.wrap(f"{cluster}: {ring_summary(ring)}", context.width, break_on_hyphens=False)
-    summary = [*headline, *describe_votes(ring)]
+    summary = [*headline, *textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring)]
+    summary += lines_of(plain_text(render_stability(ring, context)))
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
     out.lines(summary, _overview_lines(ring, context, out.verbose), lines_of(plain_text(rows).rstrip()))

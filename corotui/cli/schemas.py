@@ -15,6 +15,7 @@ from corotui.engine.observe.outages import MeasuredOutage
 from corotui.monitor.health import HealthProblem, HealthState
 from corotui.monitor.json_form import json_schema
 from corotui.monitor.model import DeviceView, NodeView, event_schema
+from corotui.monitor.stability.model import Disturbance, Period, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.data_loss import DataImpact
 from corotui.stack.pacemaker.replica import Replica
@@ -35,6 +36,9 @@ _DERIVED = (
     LoggedEvidence,
     MeasuredOutage,
     BlindPeriod,
+    Stability,
+    Disturbance,
+    Period,
 )
 
 

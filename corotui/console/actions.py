@@ -160,7 +160,6 @@ def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
             "clear the failures, so that Pacemaker retries",
             refusal,
             scope=cleanup_scope,
-            is_suggested=is_service and row is not None and row.needs_attention,
         ),
         constraint_key(console, selected, refusal),
     )

@@ -22,7 +22,6 @@ def constraint_key(console: Session, selected: GridItem, refusal: str) -> KeyBin
         "remove what a move or ban command has left",
         refusal if has_leftovers else "Select a cli-prefer or cli-ban constraint first.",
         scope=selection_scope(applies=has_leftovers),
-        is_suggested=bool(selected.constrained),
     )
 
 

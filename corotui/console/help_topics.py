@@ -105,8 +105,8 @@ TOPICS = (
     ),
     HelpTopic(
         "Ring",
-        about="Shows each node's own view of the membership and links, with the age of its report. Operations and "
-        "events are listed below. Type :at 03:12 to see the state at that time.",
+        about="Shows a timeline of the nodes, links and services, and how long the ring waited for the token. Below "
+        "it is each node's own view of the membership. Press < or type :at 03:12 to select a moment.",
         why="Nodes can disagree about the membership. Only the reports of all nodes together reveal that.",
         commands=("corotui status", "corotui watch --logs", "corotui history --at 03:12"),
         node_commands=("corosync-quorumtool", "corosync-cfgtool -n", "journalctl -u corosync"),

@@ -49,7 +49,7 @@ class KeyBinding:
     """The replacement key from keys.toml, or "" if there is none."""
     scope: KeyScope = KeyScope.SCREEN
     is_suggested: bool = False
-    """True if the footer shows the key although its scope is not the screen."""
+    """True if the footer shows the key although it acts on the whole cluster."""
 
     @property
     def shown_key(self) -> str:

@@ -16,7 +16,7 @@ from textual.binding import Binding, BindingType
 from textual.containers import Horizontal, Vertical
 from textual.screen import Screen
 
-from corotui.cluster.phrasing import format_node_names
+from corotui.cluster.phrasing import format_clock, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import EXAMPLE_COMMANDS, commands, palette_entries, run_command
 from corotui.console.dialogs.base import Sheet
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
+_OLD_ERROR = 60.0  # seconds
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 
 
@@ -108,6 +109,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._wait = MessageBar()
         self.message_bar = MessageBar()
         """The message area above the activity log."""
+        self._error = ("", 0.0)  # with the time at which it appeared
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
         self._tabs = TabLine()
@@ -344,12 +346,20 @@ class MainScreen(ConsolePart, Screen[None]):
         warnings = progress.warnings if progress else ()
         is_result = is_in_pane and progress is not None and state.error in (progress.error, *warnings)
         is_shown = (is_result and self._wanted == Step.ROLLOUT) or _is_end_of_reboot(state)
-        self.message_bar.failure = "" if is_shown else state.error
+        self.message_bar.failure = "" if is_shown else self._dated_error(state.error)
         hidden = (
             progress if progress and progress.running and (not is_in_pane or self._wanted == FAILOVER_VIEW) else None
         )
         self._deviations.failure = " ".join(warnings) if hidden else ""
         self._wait.message = describe_wait(hidden, self.style_context.now()) if hidden else ""
+
+    def _dated_error(self, error: str) -> str:
+        """An error stays until the next operation, and must not look current an hour later."""
+        now = self.style_context.now()
+        if error != self._error[0]:
+            self._error = (error, now)
+        is_old = bool(error) and now - self._error[1] >= _OLD_ERROR
+        return f"At {format_clock(self._error[1])}: {error}" if is_old else error
 
     def update_key_hints(self) -> None:
         """Update the footer for the current pane and selection."""
@@ -390,7 +400,7 @@ class MainScreen(ConsolePart, Screen[None]):
         if self._escape_stops and not pane.is_typing and all(key.key != "escape" for key in keys):
             stop = KeyBinding("escape", "stop", self._go_back)
             keys = with_own_keys([stop], self._chosen_global_keys) + keys
-        listed = (key for key in keys if key.scope is KeyScope.SCREEN or key.is_suggested)
+        listed = (key for key in keys if key.scope in (KeyScope.SCREEN, KeyScope.SELECTION) or key.is_suggested)
         usable = (key for key in listed if key.disabled_reason in ("", UNSAVED_REASON))
         return sorted(usable, key=lambda key: (key.key != "enter", key.key != "escape"))
 

@@ -19,7 +19,6 @@ from corotui.console.dialogs.forms import save_form
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
 from corotui.console.navigation import ExtraPane
-from corotui.console.render.ring import Latencies, add_latencies
 from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
@@ -117,8 +116,8 @@ class Session:
         """True if the console is in read-only mode, in which changes to the cluster are not allowed."""
         self.activity_log = ActivityLog()
         """Commands, output and messages of this session."""
-        self.latencies: Latencies = {}
-        """Latencies of the links since the console was opened."""
+        self.incident_at: float | None = None
+        """The time whose incident the Incidents screen should show next."""
         self.logged: Sequence[LoggedLine] = ()
         """The corosync log lines of all nodes. Empty until the Ring screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
@@ -269,7 +268,6 @@ class Session:
         last = self._last_state
         self._last_state = state
         if state.ring is not None and state.ring is not last.ring:
-            add_latencies(self.latencies, state.ring)
             self._count_change(last.ring)
             if not are_services_unread(state.ring):
                 self._has_services.set()
@@ -284,10 +282,12 @@ class Session:
         self.request_frame()
 
     def _count_change(self, before: Ring | None) -> None:
-        """Count a new overview, unless the previous one lacked the first report of the services or databases."""
+        """Count a new overview, unless the previous one lacked the first report of services, databases or logs."""
         overview = self.overview
         is_first = before is None or (are_services_unread(before) and before.pacemaker is None and before.ha is None)
         if _has_database_answers(self.state.ring) and not _has_database_answers(before):
+            is_first = True
+        if before is not None and before.stability is None and self.state.ring and self.state.ring.stability:
             is_first = True
         if overview is not self._last_overview and (self.change_count or not is_first):
             self.change_count += 1
@@ -507,6 +507,11 @@ class Session:
         """Show the Ring screen."""
         self.workflow.go_to(Step.RING)
         self._view.show_extra_pane("ring")
+
+    def show_incident(self, at: float) -> None:
+        """Show the incident at a Unix time."""
+        self.incident_at = at
+        self._view.show_extra_pane("incidents")
 
     def show_details(self, subject: object) -> None:
         """Show the details of a node name or a `GridItem`."""

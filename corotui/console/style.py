@@ -163,6 +163,8 @@ class StyleContext:
         """
         styles = self.palette.styles
         pieces = line.truncate(width).pieces if first is None else (first, *line.truncate(width - 1).pieces)
+        if background is not None:  # dim text has too little contrast with the cursor
+            styles = {**styles, "context": styles[""], "rule": styles["context"]}
         segments = [Segment(self.transliterate(text), styles[style] + background) for text, style in pieces]
         return Strip(segments).adjust_cell_length(width, background or styles[""])
 

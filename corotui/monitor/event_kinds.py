@@ -33,6 +33,7 @@ class EventKind(StrEnum):
     COROSYNC_PAUSED = "corosync-paused"
     CLOCK_CHANGED = "clock-changed"
     TOKEN_LATE = "token-late"  # noqa: S105 - totem's token, not a secret
+    TOKEN_LOST = "token-lost"  # noqa: S105
     CONFIG_RELOADED = "config-reloaded"
     QDEVICE_VOTE_LOST = "qdevice-vote-lost"
     QDEVICE_VOTE_RESTORED = "qdevice-vote-restored"
@@ -63,7 +64,7 @@ class EventKind(StrEnum):
     UNKNOWN = "unknown"
 
 
-HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.NOT_MONITORED, EventKind.UNKNOWN})
+HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.TOKEN_LOST, EventKind.NOT_MONITORED, EventKind.UNKNOWN})
 """Event kinds that appear only in the history. Live monitoring never emits them."""
 FROM_LOGS: Final = (EventKind.NODE_FENCED, EventKind.FENCING_FAILED, EventKind.NODE_REBOOTED)
 """Event kinds that only the nodes' logs show."""

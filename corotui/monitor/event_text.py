@@ -39,6 +39,7 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.COROSYNC_PAUSED: "corosync paused for {duration} on {node}",
     EventKind.CLOCK_CHANGED: "the clock of {node} jumped {direction} by {duration}",
     EventKind.TOKEN_LATE: "the token was delayed for {duration}",
+    EventKind.TOKEN_LOST: "the token was lost",
     EventKind.CONFIG_RELOADED: "configuration reloaded",
     EventKind.QDEVICE_VOTE_LOST: "the quorum device stopped voting",
     EventKind.QDEVICE_VOTE_RESTORED: "the quorum device is voting again",

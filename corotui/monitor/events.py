@@ -264,6 +264,7 @@ class ChangeTracker:
         self._metrics = MetricTracker()
         self._late_token = LateTokenTracker()
         self._explained_at = -inf
+        self._changed_at = -inf  # of the members, nodes or links
         self._reloaded_at = -inf  # a reload can delay the token
         self.due = inf
         """The next time at which a delayed event may need to be reported, even if no node reports a change."""
@@ -292,6 +293,7 @@ class ChangeTracker:
         events += self._links.update(views, members, at, timers)
         if events:
             self._explained_at = at
+            self._changed_at = at
         events += self._device.update(views, members, at, timers)
         reloads = self._reloads.update(views, at, timers.new_ring)
         if reloads:
@@ -332,7 +334,7 @@ class ChangeTracker:
         if event is None or (self._debounce and at - event.at < 2 * SETTLING):
             return []
         self._members.reformed = None
-        if event.at - self._explained_at < timers.new_ring:
+        if event.at - self._changed_at < timers.new_ring:
             return []
         self._explained_at = at
         return [replace(event, at=at)]

@@ -14,10 +14,12 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.json_form import to_json_form
 from corotui.monitor.membership import describe_membership_problem
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.stability.text import describe_instability
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import ServiceState
@@ -83,6 +85,8 @@ class HealthKind(StrEnum):
     FENCING_OFF = "fencing-off"
     UNMONITORED = "unmonitored"
     PACEMAKER_WARNING = "pacemaker-warning"
+    UNSTABLE = "unstable"
+    """The token was lost lately. Scripts rely on the state, so this does not lower it."""
     CATCHING_UP = "catching-up"
     SERVICE_PARTIAL = "service-partial"
     """A part of a working service is not running. It is disabled, or another problem is the cause."""
@@ -147,6 +151,7 @@ _KINDS = {
         HealthKind.PACEMAKER_WARNING,
     ),
     HealthState.HEALTHY: (
+        HealthKind.UNSTABLE,
         HealthKind.CATCHING_UP,
         HealthKind.SERVICE_PARTIAL,
         HealthKind.OTHER,
@@ -220,6 +225,7 @@ def ring_document(ring: Ring) -> dict[str, object]:
         "members": list(ring.members),
         "nodes": [node.to_json() for node in ring.nodes],
         "pacemaker": ring.pacemaker.to_json() if ring.pacemaker else None,
+        "stability": to_json_form(ring.stability),
         "change": ring.change.to_json() if ring.change else None,
         "findings": [finding.to_json() for finding in ring.findings],
     }
@@ -366,6 +372,8 @@ def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
             yield HealthProblem(HealthKind.NO_SSH, node=view.name, text=text)
     if ring.change is not None:
         yield HealthProblem(HealthKind.CHANGE_UNFINISHED, text=ring.change.summary)
+    if ring.stability is not None and ring.stability.losses:
+        yield HealthProblem(HealthKind.UNSTABLE, text=f"unstable: {describe_instability(ring.stability)}")
 
 
 def _corosync_problems(ring: Ring) -> list[HealthProblem]:

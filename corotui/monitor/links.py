@@ -174,17 +174,17 @@ def ring_timers(views: Iterable[NodeView]) -> RingTimers:
     formed = []
     pings = []
     for view in views:
-        token = _timer(view, "token")
-        consensus = _timer(view, "consensus")
+        token = running_timer(view, "token")
+        consensus = running_timer(view, "consensus")
         if token and consensus:
             formed.append(2 + 1.5 * (token + consensus))
-        if interval := _timer(view, "interface.0.knet_ping_interval"):
+        if interval := running_timer(view, "interface.0.knet_ping_interval"):
             pings.append(interval)
     all_ends = max(_ALL_ENDS, _CHECK_DELAY + max(pings, default=_PING))
     return RingTimers(max(formed, default=_NEW_RING), all_ends, ssh=3.0)
 
 
-def _timer(view: NodeView, name: str) -> float:
+def running_timer(view: NodeView, name: str) -> float:
     """Return the value in seconds of a totem timer in the node's running configuration, or 0 if it is unknown."""
     return (parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
 

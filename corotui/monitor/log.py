@@ -10,7 +10,7 @@ from typing import Final
 
 from corotui.cluster.limits import MAX_LINES
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
-from corotui.monitor.history.fill import parse_journal, seconds_ahead
+from corotui.monitor.journal_lines import parse_journal, seconds_ahead
 from corotui.monitor.model import LoggedLine
 from corotui.monitor.stream import start_command
 from corotui.ssh.connections import Connections

@@ -15,6 +15,7 @@ from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wor
 from corotui.monitor.event_text import current_wording
 from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.monitor.released_text import released_wording
+from corotui.monitor.stability.model import NodeLoad, Stability
 from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
@@ -158,6 +159,8 @@ class NodeView:
     """The last long token delay: its time (Unix seconds, this machine's clock) and length in seconds."""
     clock_jump: tuple[float, float] | None = field(default=None, metadata=TRANSIENT)
     """The last jump of the node's clock: its time (Unix seconds, this machine's clock) and size in seconds."""
+    load: NodeLoad | None = field(default=None, compare=False, metadata=TRANSIENT)
+    """What the node sent with its last heartbeat; None unless it is monitored."""
     has_pacemaker: bool = field(default=False, metadata=TRANSIENT)
     """Whether Pacemaker is installed."""
     changes: KnownChanges | None = field(default=None, repr=False, metadata=TRANSIENT)
@@ -220,6 +223,18 @@ class LinkSummary:
 
 
 @dataclass(frozen=True, slots=True)
+class RunningOperation:
+    """An operation or a fencing that Pacemaker is waiting for."""
+
+    task: str
+    node: str
+    resource: str
+    timeout: float
+    since: float | None = None
+    """When monitoring saw it begin, in Unix seconds by this machine's clock."""
+
+
+@dataclass(frozen=True, slots=True)
 class Ring:
     """The cluster state, merged from the views of all nodes."""
 
@@ -259,6 +274,9 @@ class Ring:
     """The members that are unreachable over SSH without that being a fault. See `ExpectedRing.ssh_optional`."""
     expected: ExpectedRing | None = field(default=None, compare=False, repr=False)
     """What the views were compared with."""
+    stability: Stability | None = field(default=None, repr=False)
+    """What has disturbed the ring lately; None if the logs were not read."""
+    operations: tuple[RunningOperation, ...] = field(default=(), compare=False)
 
     @property
     def unreachable(self) -> tuple[str, ...]:
@@ -459,6 +477,7 @@ class LoggedLine:
     """The text of the log message."""
     program: str = "corosync"
     """The syslog tag, without the PID."""
+    pid: int | None = field(default=None, compare=False)
 
     @property
     def labeled_text(self) -> str:

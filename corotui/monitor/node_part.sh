@@ -62,8 +62,10 @@ read_log() {
 # connection, so it is killed here.
 follow_quorum() {
     stdbuf -oL corosync-cmapctl -t config.reload_in_progress <&9 2>/dev/null 9>&- &
+    reloads=$!
+    stdbuf -oL corosync-cmapctl -m stats -t stats.srp.time_since_token_last_received <&9 2>/dev/null 9>&- &
     stdbuf -oL corosync-quorumtool -m -i 2>/dev/null 9>&-
-    kill "$!" 2>/dev/null
+    kill "$reloads" "$!" 2>/dev/null
     echo ended
 }
 
@@ -107,6 +109,32 @@ follow_files() {
     done
 }
 
+# note_wait MILLISECONDS: keep the longest wait for the token. corosync samples it every 1.5 s (exec/main.c).
+note_wait() {
+    case $1 in "" | *[!0-9]*) return ;; esac
+    [ "$waited" != - ] && [ "$1" -le "$waited" ] || waited=$1
+}
+
+# Send the wait, the steal time and the pressure. This starts no process. In a container, /proc shows the host.
+send_load() {
+    shares=
+    for resource in cpu memory io; do
+        share=-
+        { read -r _ share _ <"/sys/fs/cgroup/$resource.pressure" || read -r _ share _ <"/proc/pressure/$resource"; } \
+            2>/dev/null
+        share=${share#avg10=}
+        share=${share%.*}
+        shares="$shares ${share:--}"
+    done
+    read -r _ user nice system idle iowait irq softirq steal _ </proc/stat
+    total=$((user + nice + system + idle + iowait + irq + softirq + steal))
+    stolen=-
+    [ -z "$last_total" ] || [ "$total" -le "$last_total" ] || stolen=$((100 * (steal - last_steal) / (total - last_total)))
+    last_total=$total last_steal=$steal
+    send "load $waited $stolen$shares"
+    waited=-
+}
+
 send() {
     printf '%s\n' "$@" || end_all
 }
@@ -117,7 +145,7 @@ watch_ring() {
     tick </dev/null >/proc/self/fd/8 8>&- 9>&- &
     read_log </dev/null >/proc/self/fd/8 8>&- 9>&- &
     follow_files </dev/null >/proc/self/fd/8 2>/dev/null 8>&- 9>&- &
-    running= votes= refused=0 beats=0 silence=0
+    running= votes= refused=0 beats=0 silence=0 waited=- last_total=
     follow_daemon
     send ready
     while read -r first second rest_of_line <&8; do
@@ -126,6 +154,7 @@ watch_ring() {
         "beat ")
             silence=$((silence + 1))
             [ "$silence" -lt "$lease" ] || end_all
+            send_load
             beats=$((beats + 1))
             if [ "$beats" -ge "$rest" ] && [ -n "$running" ]; then
                 beats=0
@@ -160,6 +189,7 @@ watch_ring() {
             refused=0
             send changed
             ;;
+        "modify> stats."*) note_wait "${rest_of_line##* }" ;;
         "modify> "*) case $rest_of_line in *" 0") send changed ;; esac ;;
         esac
     done

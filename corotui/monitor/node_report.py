@@ -15,6 +15,7 @@ from corotui.monitor import tools
 from corotui.monitor.change_record import SECTION, parse_node_changes
 from corotui.monitor.expected import nodeid_from_ipv4
 from corotui.monitor.model import DeviceView, ErrorReason, LinkView, NodeView
+from corotui.monitor.stability.model import NodeLoad
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
@@ -66,6 +67,7 @@ class NodeReport:
     """The time and length of the last long token delay, as in `NodeView.late_token`."""
     clock_jump: tuple[float, float] | None = None
     """The time and size of the last jump of the node's clock, as in `NodeView.clock_jump`."""
+    load: NodeLoad | None = None
     is_outdated: bool = False
     """Whether the node has signaled a change whose details have not been fetched yet."""
 
@@ -188,6 +190,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         last_pause=tools.last_pause(report.stats),
         late_token=report.late_token,
         clock_jump=report.clock_jump,
+        load=report.load,
         has_pacemaker="pacemaker" in report.sections,
         changes=parse_node_changes(report.node, text_of(report.sections, SECTION)),
         is_outdated=report.is_outdated,

@@ -8,11 +8,12 @@ from contextlib import suppress
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RunningOperation
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.proxmox_ha import HaStatus, fetch_ha
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.pmxcfs import PmxcfsState
+from corotui.stack.pacemaker.awaited import running_operations
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.redundancy import Answers
 from corotui.stack.pacemaker.scheduler import ask_scheduler
@@ -21,6 +22,7 @@ from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.replication.query import QUICK_LIMIT, query_replication
 
+_MAX_OPERATIONS = 20
 OpenShell = Callable[[str], Awaitable[Shell]]
 """A function that returns the shell of a node."""
 
@@ -32,6 +34,14 @@ def may_be_blocked(state: Pacemaker) -> bool:
     if any(resource.blocked for resource in state.resources):
         return True
     return any(service.state is ServiceState.DOWN for service in state.services)
+
+
+def timed_operations(state: Pacemaker | None, cib: CibCopy | None) -> tuple[RunningOperation, ...]:
+    """Return the first operations that Pacemaker is waiting for, with their timeouts. Pure."""
+    if state is None or cib is None:
+        return ()
+    running = running_operations(state, cib)[:_MAX_OPERATIONS]
+    return tuple(RunningOperation(item.task, item.node, item.resource, item.timeout(cib)) for item in running)
 
 
 async def query_blocked(state: Pacemaker | None, cib: CibCopy | None, shell: OpenShell) -> SchedulerOutput | None:

@@ -12,11 +12,11 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Purpose
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RunningOperation
 from corotui.monitor.proxmox_ha import HaStatus
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query, query_pacemaker_and_cib
 from corotui.monitor.resources import with_pacemaker
-from corotui.monitor.service_query import OpenShell, query_blocked, query_ha, query_replicas
+from corotui.monitor.service_query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
 from corotui.ssh.connections import OpeningShell
 from corotui.ssh.fanout import Shells, wait_for_event
 from corotui.stack.pacemaker.cib_xml import CibCopy
@@ -45,6 +45,7 @@ class ServiceWatch:
         self._scheduler: SchedulerOutput | None = None
         self._ha: HaStatus | None = None
         self._answers: Answers = {}
+        self._operations: dict[RunningOperation, float | None] = {}  # with the time at which each began
         self._has_state = asyncio.Event()
         self._duration = 0.0  # seconds that the last query took
         self.settled: Pacemaker | None = None
@@ -62,7 +63,9 @@ class ServiceWatch:
         if before is None or (before.members, before.quorate) != (ring.members, ring.quorate):
             self._signaled.set()
         cib = None if self._cib is None else self._cib.config
-        return replace(with_pacemaker(ring, self._pacemaker), cib=cib, scheduler=self._scheduler, ha=self._ha)
+        operations = tuple(replace(item, since=since) for item, since in self._operations.items())
+        ring = with_pacemaker(ring, self._pacemaker)
+        return replace(ring, cib=cib, scheduler=self._scheduler, ha=self._ha, operations=operations)
 
     async def run(self, first_node: str) -> None:
         """Query the services until cancelled. `first_node` is queried while the membership is still unknown."""
@@ -77,7 +80,7 @@ class ServiceWatch:
                 self.settled = self._pacemaker
                 settled_at = time.monotonic()
             self._on_update()
-            was_signaled = await (self._rest() if is_quiet else wait_for_event(self._signaled, SETTLED))
+            was_signaled = await self._rest(is_quiet=is_quiet)
             if was_signaled and is_quiet:
                 settled_at = time.monotonic()
             is_quiet = not was_signaled
@@ -102,11 +105,17 @@ class ServiceWatch:
         if any(resource.promoted for resource in self._pacemaker.resources):
             self._pacemaker = with_redundancy(self._pacemaker, self._cib.config, self._answers)
 
-    async def _rest(self) -> bool:
-        """Wait for the next query of a quiet cluster, and find blocked actions meanwhile. Return True on a signal."""
+    async def _rest(self, *, is_quiet: bool) -> bool:
+        """Wait for the next query. Return True on a signal.
+
+        The scheduler is queried meanwhile if the cluster is quiet, or if it waits for a fencing.
+        """
+        is_fencing = self._pacemaker is not None and any(node.unclean for node in self._pacemaker.nodes)
+        if not is_quiet and not is_fencing:
+            return await wait_for_event(self._signaled, SETTLED)
         search = asyncio.create_task(self._find_blocked())
         try:
-            return await wait_for_event(self._signaled, INTERVAL)
+            return await wait_for_event(self._signaled, INTERVAL if is_quiet else SETTLED)
         finally:
             await _end(search)
 
@@ -149,11 +158,20 @@ class ServiceWatch:
         self._ha = await query_ha(ring, self._shell, Purpose.POLL)
         if cib is None or self._cib is None or cib.config.version != self._cib.config.version:
             self._scheduler = None
+        self._time_operations(pacemaker, cib)
         self._pacemaker = pacemaker
         self._cib = cib
         self._add_answers()
         self._has_state.set()
         self._duration = min(time.monotonic() - began, INTERVAL)
+
+    def _time_operations(self, state: Pacemaker | None, cib: CibCopy | None) -> None:
+        """The beginning of an operation in the first state is unknown. A failed fencing is followed by a new one."""
+        now = None if self._pacemaker is None else time.time()
+        known = self._operations
+        if state is not None and self._pacemaker is not None and state.fence_failures != self._pacemaker.fence_failures:
+            known = {item: since for item, since in known.items() if item.resource}
+        self._operations = {item: known.get(item, now) for item in timed_operations(state, cib)}
 
 
 async def _end(task: asyncio.Task[None]) -> None:

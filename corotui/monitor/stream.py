@@ -5,7 +5,8 @@ or what is missing on the node. Then it sends these lines:
 
     changed              the node's report must be fetched again
     STATISTIC VALUE      "stats.srp.mcast_retx 7"; a line of another kind immediately follows the last statistic
-    log:MESSAGE          corosync has logged a message that may be about a link, a pause or a late token
+    log:MESSAGE          corosync has logged a message that may be about a link, a pause or the token
+    load WAIT STEAL CPU MEMORY IO   the figures of `NodeLoad` since the last heartbeat; "-" if one is unknown
     pacemaker            Pacemaker has logged a decision or an action, so its status must be fetched again
     clock SECONDS        the node's clock jumped forward, or back if negative
     beat                 a heartbeat
@@ -29,6 +30,7 @@ from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
 from corotui.monitor.node_report import KnetCounters, NodeReport, knet_counters
 from corotui.monitor.query import fetch_report
+from corotui.monitor.stability.model import NodeLoad
 from corotui.patterns import regex
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
@@ -41,7 +43,7 @@ SAMPLE: Final = 12
 """Seconds between two samples of the statistics. With 16 nodes, a sample costs each node about 0.05 s of CPU."""
 LEASE: Final = 120
 """Seconds without a keepalive after which the monitoring script exits. sshd may not notice a network failure."""
-_FOLLOWED_KINDS = (LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.PAUSE, LogKind.TOKEN_LATE)
+_FOLLOWED_KINDS = (LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.PAUSE, LogKind.TOKEN_LATE, LogKind.TOKEN_LOST)
 
 
 def start_command() -> str:
@@ -66,11 +68,15 @@ _STATISTIC = regex(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
 
 
 async def pushed_reports(
-    shell: Shell, first: NodeReport, on_pacemaker: Callable[[], None] = lambda: None
+    shell: Shell,
+    first: NodeReport,
+    on_pacemaker: Callable[[], None] = lambda: None,
+    on_log: Callable[[], None] = lambda: None,
 ) -> AsyncGenerator[NodeReport, None]:
     """Yield the node's report after each change, and repeat the last report on each heartbeat.
 
-    `first` is the node's current report. `on_pacemaker` is called whenever Pacemaker is working on the node.
+    `first` is the node's current report. `on_pacemaker` is called whenever Pacemaker is working on the node, and
+    `on_log` whenever corosync logs a disturbance.
 
     The generator ends if the node cannot push changes: immediately with 1.4 or if a tool is missing, or later if the
     script exits. Raises the errors of `Shell.session` and `Shell.run`, and NodeUnreachableError if the heartbeats stop.
@@ -84,7 +90,7 @@ async def pushed_reports(
                         return
             except TimeoutError:
                 return
-            stream = _NodeStream(first, on_pacemaker)
+            stream = _NodeStream(first, on_pacemaker, on_log)
             tasks = [asyncio.create_task(stream.listen(session)), asyncio.create_task(stream.fetch_on_change(shell))]
             try:
                 while True:
@@ -95,11 +101,23 @@ async def pushed_reports(
                 await asyncio.wait(tasks)
 
 
+def parse_load(text: str) -> NodeLoad | None:
+    """Parse the figures of a "load" line. Never raises."""
+    figures = [parse_int(word) for word in text.split()]
+    if len(figures) != 5:
+        return None
+    wait, *shares = figures
+    # Before corosync 3.1.9, the time of the last token has only 32 bits, so the wait grows by 2^32 ms every 50 days.
+    seconds = None if wait is None else wait % 2**32 / 1000
+    return NodeLoad(seconds, *(share if share is not None and 0 <= share <= 100 else None for share in shares))
+
+
 class _NodeStream:
     """A node's last report, combined with the lines that the node has sent since."""
 
-    def __init__(self, report: NodeReport, on_pacemaker: Callable[[], None]) -> None:
+    def __init__(self, report: NodeReport, on_pacemaker: Callable[[], None], on_log: Callable[[], None]) -> None:
         self._report = report
+        self._on_log = on_log
         self._on_pacemaker = on_pacemaker
         self._statistics: dict[str, str] = {}  # statistics that are newer than the report, by key
         self._pings: KnetCounters = {}  # the counters of the last sample
@@ -135,6 +153,7 @@ class _NodeStream:
                     report,
                     late_token=previous.late_token,
                     clock_jump=previous.clock_jump,
+                    load=previous.load,
                     is_outdated=self._changed.is_set(),
                 )
                 self._updated.set()
@@ -169,6 +188,9 @@ class _NodeStream:
             self._on_pacemaker()
             return
         word, _, rest = line.partition(" ")
+        if word == "load":  # a heartbeat follows
+            self._report = replace(self._report, load=parse_load(rest))
+            return
         if word == "changed":
             self._report = replace(self._report, is_outdated=True)
             self._changed.set()
@@ -185,6 +207,7 @@ class _NodeStream:
         event = message_event("corosync", text)
         if event is None:
             return
+        self._on_log()
         if event.kind in (LogKind.LINK_DOWN, LogKind.LINK_UP) and event.node_id is not None:
             is_up = event.kind is LogKind.LINK_UP
             self._statistics[f"stats.knet.node{event.node_id}.link{event.link}.connected"] = str(int(is_up))

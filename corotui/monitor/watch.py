@@ -19,6 +19,7 @@ from corotui.monitor.node_report import NodeReport
 from corotui.monitor.query import as_unreachable, fetch_report, named_views
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.service_watch import ServiceWatch
+from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.stream import pushed_reports
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import wait_for_event
@@ -36,6 +37,7 @@ async def watch(
     *,
     interval: float = 1.0,
     changes: ChangeTracker | None = None,
+    stability: StabilityWatch | None = None,
 ) -> AsyncGenerator[Ring | RingEvent, None]:
     """Yield a Ring whenever nodes report, followed by the events since the previous Ring. Never ends.
 
@@ -44,16 +46,18 @@ async def watch(
     changes, a Ring is yielded every `interval` seconds.
 
     Close the generator (`aclosing`) to end its tasks. Pass the tracker of a previous watch as `changes`, so that no
-    event is lost between the two watches.
+    event is lost between the two watches. With `stability`, the nodes' logs are read too.
     """
     if not expected.nodes:
         raise ValueError("cannot watch a cluster that has no nodes")
-    state = _WatchState(expected.nodes, connections.shell)
+    state = _WatchState(expected.nodes, connections.shell, stability)
     pollers = [asyncio.create_task(_follow(connections, name, state, interval)) for name in expected.nodes]
     for poller in pollers:
         poller.add_done_callback(state.poller_ended)
     pollers.append(asyncio.create_task(state.services.run(expected.nodes[0])))
     pollers.append(asyncio.create_task(state.services.watch_replication()))
+    if stability is not None:
+        pollers.append(asyncio.create_task(stability.run(connections.shell, state.wake)))
     changes = changes or ChangeTracker(patient=True)
     try:
         await state.wait_for_first_answers()
@@ -76,7 +80,8 @@ async def watch(
 class _WatchState:
     """The last report or error from each monitored node."""
 
-    def __init__(self, expected: Sequence[str], shell: OpenShell) -> None:
+    def __init__(self, expected: Sequence[str], shell: OpenShell, stability: StabilityWatch | None) -> None:
+        self._stability = stability
         self._order = tuple(expected)
         self._reports: dict[str, NodeReport] = {}
         self._errors: dict[str, CorotuiError] = {}
@@ -85,6 +90,13 @@ class _WatchState:
         self._poller_ended = False
         self.services = ServiceWatch(shell, self._changed.set)
         """The state of Pacemaker or Proxmox HA."""
+
+    def wake(self) -> None:
+        self._changed.set()
+
+    def note_log(self) -> None:
+        if self._stability is not None:
+            self._stability.signal()
 
     def poller_ended(self, poller: asyncio.Task[None]) -> None:
         """Wake all waiting tasks when a polling task ends, which happens only on a bug or when monitoring is closed."""
@@ -130,7 +142,8 @@ class _WatchState:
 
     def merged(self, expected: ExpectedRing) -> Ring:
         """Return the current cluster state, including the services."""
-        return self.services.added_to(merge_views(self.views(expected.names), expected))
+        ring = self.services.added_to(merge_views(self.views(expected.names), expected))
+        return ring if self._stability is None else self._stability.added_to(ring, time.time())
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
@@ -151,7 +164,7 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
     on_pacemaker = partial(state.services.signal, name)
     while True:
         try:
-            async with aclosing(_reports(connections, name, interval, on_pacemaker)) as reports:
+            async with aclosing(_reports(connections, name, interval, on_pacemaker, state.note_log)) as reports:
                 async for report in reports:
                     state.record(name, report)
                     pause = interval
@@ -165,13 +178,13 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
 
 
 async def _reports(
-    connections: Connections, name: str, interval: float, on_pacemaker: Callable[[], None]
+    connections: Connections, name: str, interval: float, on_pacemaker: Callable[[], None], on_log: Callable[[], None]
 ) -> AsyncGenerator[NodeReport, None]:
     """Yield the reports that a node pushes. If the node cannot push reports, poll it for a few minutes instead."""
     shell = await connections.shell(name)
     first = await fetch_report(shell, Purpose.POLL)
     yield first  # do not delay this report until the node starts pushing
-    async with aclosing(pushed_reports(shell, first, on_pacemaker)) as reports:
+    async with aclosing(pushed_reports(shell, first, on_pacemaker, on_log)) as reports:
         async for report in reports:
             yield report
     end = time.monotonic() + _POLLING_PERIOD

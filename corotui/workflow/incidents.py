@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 
 from corotui.classes import dataclass
@@ -10,7 +11,12 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
+from corotui.directory.directory import Directory
 from corotui.monitor.expected import names_from_conf
+from corotui.monitor.history.store import stored_readings
+from corotui.monitor.stability.activity import LOAD_DELAY, read_activity
+from corotui.monitor.stability.model import Period, RingReading
+from corotui.monitor.stability.observation import Observation
 from corotui.ssh.fanout import on_nodes
 from corotui.stack.pacemaker.query import fetch_state_and_cib
 from corotui.workflow.node_shells import NodeShells
@@ -21,6 +27,7 @@ from corotui.workflow.operations import Operations
 class Incidents(Operations):
     """Reads the nodes' logs. It changes nothing and needs no earlier monitoring."""
 
+    directory: Directory
     shells: NodeShells
 
     async def find(self, since: float, focus: IncidentFocus = recent_and_severe) -> IncidentReport:
@@ -31,9 +38,28 @@ class Incidents(Operations):
         async with self.store.busy("reading the nodes' logs"):
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
             slow_nodes = SlowNodePolicy(on_waiting=self._report_waiting)
-            report = await find_incidents(await self.shells.opening(), since, names, focus=focus, slow_nodes=slow_nodes)
+            shells = await self.shells.opening()
+            report = await find_incidents(
+                shells, since, names, focus=focus, slow_nodes=slow_nodes, readings=self._readings
+            )
             self.store.update(incidents=report)
             return report
+
+    async def activity(self, nodes: Sequence[str], stall: Period, *, has_gap: bool) -> list[Observation]:
+        """Return what some nodes were doing. This is not an operation, so it can run during a change."""
+        shells = await self.shells.open(nodes)
+        readings = await asyncio.to_thread(self._readings, stall)
+        stability = self.state.ring.stability if self.state.ring else None
+        ahead = stability.clocks_ahead if stability else {}
+        queries = [
+            read_activity(shells, node, stall, readings, ahead=ahead.get(node, 0.0), has_gap=has_gap) for node in nodes
+        ]
+        return [item for items in await asyncio.gather(*queries) for item in items]
+
+    def _readings(self, stall: Period) -> list[RingReading]:
+        stability = self.state.ring.stability if self.state.ring else None
+        stored = stored_readings(self.directory, Period(stall.since, stall.until + LOAD_DELAY))
+        return [*stored, *(stability.past.readings if stability else ())]
 
     async def resources_of(self, name: str) -> list[str]:
         """Return today's primitives of a service, group or clone, which the logs do not show. Empty if unknown."""

@@ -28,6 +28,8 @@ from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.service_query import OpenShell
+from corotui.monitor.stability.model import RECENT, WEEK
+from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.watch import watch as watch_ring
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.cib_history import OperationResult
@@ -85,15 +87,16 @@ class WatchedRing(Operations):
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
     async def _changes(
-        self, interval: float, *, record: bool, tracker: ChangeTracker
+        self, interval: float, *, record: bool, tracker: ChangeTracker, stability: StabilityWatch
     ) -> AsyncGenerator[Ring | RingEvent, None]:
         """Yield cluster states and events until the generator is closed, and store them in the workflow state.
 
         `interval` is the polling interval in seconds. `record` also writes them to the directory's history. `tracker`
-        carries over the state of a previous watch.
+        and `stability` carry over the state of a previous watch.
         """
         expected = self.expected_ring
-        changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
+        connections = await self.shells.connections()
+        changes = watch_ring(connections, expected, interval=interval, changes=tracker, stability=stability)
         disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         has_services = asyncio.Event()
@@ -141,9 +144,11 @@ class WatchedRing(Operations):
 
     async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
         tracker = ChangeTracker(patient=True)
+        stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT)
         while self.state.node_names:
             expected_by = _expectation_inputs(self.state)
-            async with aclosing(self._changes(interval, record=record, tracker=tracker)) as changes:
+            watched = self._changes(interval, record=record, tracker=tracker, stability=stability)
+            async with aclosing(watched) as changes:
                 async for change in changes:
                     yield change
                     if not isinstance(change, Ring) or self.state.busy or self.state.member_edit is not None:

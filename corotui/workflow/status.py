@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 
 from corotui.classes import dataclass
@@ -11,7 +12,9 @@ from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring
 from corotui.monitor.resources import with_pacemaker
-from corotui.monitor.service_query import query_blocked, query_ha, query_replicas
+from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
+from corotui.monitor.stability.assessment import assess, logged_past, read_ring_logs
+from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
@@ -25,24 +28,31 @@ class StatusQuery(Operations):
     directory: Directory
     shells: NodeShells
 
-    async def query(self, *, for_overview: bool = False) -> Ring:
+    async def query(self, *, for_overview: bool = False, look_back: float = 0.0) -> Ring:
         """Query the cluster state on all nodes once. An unreachable node is reported with its error.
 
-        `for_overview` also queries blocked actions and the guests of Proxmox HA.
+        `for_overview` also queries blocked actions and the guests of Proxmox HA. With `look_back`, corosync's
+        log of that many seconds is read in the same round trip, for the stability.
         """
         async with self.store.busy("querying the cluster"):
             shells = await self.shells.open()
             connections = await self.shells.connections()
-            async with ring_query.early_pacemaker_query(shells) as started:
-                ring = await ring_query.query_ring(shells, self.expected_ring)
+            async with ring_query.early_pacemaker_query(shells) as started, QueryBatch() as batch:
+                views = batch.start(ring_query.query_ring(shells, self.expected_ring))
+                reading = batch.start(read_ring_logs(shells, look_back)) if look_back else None
+                ring = await views
                 pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell, started=started)
+                if reading is not None:
+                    logs = await reading
+                    ring = replace(ring, stability=assess(ring, logs, logged_past(ring, logs), time.time()))
             answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
             if answers and pacemaker is not None and cib is not None:
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)
             ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
             if for_overview:
                 scheduler = await query_blocked(pacemaker, cib, connections.shell)
-                ring = replace(ring, scheduler=scheduler, ha=await query_ha(ring, connections.shell))
+                ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))
+                ring = replace(ring, ha=await query_ha(ring, connections.shell))
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)

@@ -96,7 +96,7 @@ class Workflow(StateStore):
         """Finds past incidents in the nodes' logs."""
         from corotui.workflow.incidents import Incidents
 
-        return Incidents(self, self.shells)
+        return Incidents(self, self.directory, self.shells)
 
     @cached_property
     def nodes(self) -> Nodes:

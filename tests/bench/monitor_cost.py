@@ -26,6 +26,7 @@ from corotui.directory.directory import Directory
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.monitor.query import fetch_report
+from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.watch import watch
 from corotui.practice import PracticeCluster, Shape
 from corotui.practice.lifecycle import load_running
@@ -105,7 +106,7 @@ async def _streams(cluster: PracticeCluster, events: list[str]) -> AsyncIterator
 
     async def follow(connections: Connections) -> None:
         expected = ExpectedRing(tuple(node.name for node in cluster.nodes))
-        async with aclosing(watch(connections, expected)) as changes:
+        async with aclosing(watch(connections, expected, stability=StabilityWatch())) as changes:
             async for change in changes:
                 events.extend([] if isinstance(change, Ring) else [change.text])
 

@@ -134,7 +134,7 @@ def test_history_of_earlier_release_is_migrated_when_written_but_not_when_read(d
         (EventKind.NODE_LEFT, ("node3",)),
         (EventKind.NODE_JOINED, ("node3",)),
     ]
-    assert store.load_moment(directory, events[0].at + 1, events[1].at) is not None
+    assert store.load_past_ring(directory, events[0].at + 1, events[1].at) is not None
     assert path.read_bytes() == before
     new = RingEvent(events[1].at + 1, EventKind.CONFIG_RELOADED)
     with RingHistory(directory) as history:

@@ -172,7 +172,7 @@ async def test_stream_ends_if_quorum_cannot_be_monitored(
     write_tool(quorum_pipe, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
     async with reports() as updates:
         async for _ in updates:
-            assert len(running(f"{quorum_pipe}.cmap")) <= 1
+            assert len(running(f"{quorum_pipe}.cmap")) <= 2
     assert len(fetched) < 10
     await wait_until_gone(f"{quorum_pipe}.cmap")
 
@@ -183,7 +183,7 @@ async def test_repeated_daemon_exits_leak_no_processes(quorum_pipe: Path, fetche
     async with reports() as updates:
         while len(fetched) < 4:
             await anext(updates)
-            assert len(running(f"{quorum_pipe}.cmap")) <= 1
+            assert len(running(f"{quorum_pipe}.cmap")) <= 2  # one follows the reloads, and one the token
     await wait_until_gone(f"{quorum_pipe}.cmap")
 
 

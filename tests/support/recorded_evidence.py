@@ -81,8 +81,8 @@ class RecordedNode(FakeShell):
         if request.command.startswith("sh -s stored-data"):
             mark = mark_of(request.stdin)
             name = f"data-{request.command.split()[3]}"
-            return Reply(f"{mark} begin {name}\n{self.stored}\n{mark} end {name} 0\n".encode())
-        if request.command.startswith("sh -s logs"):
+            return Reply(f"{mark} begin {name}\n{self.stored}\n{mark} end {name} {int(not self.stored)}\n".encode())
+        if request.command.startswith(("sh -s logs", "sh -s ring-log", "sh -s activity")):
             return Reply(b"")
         if request.command.startswith("sh -s routes"):
             if self.routes is None:

@@ -22,14 +22,21 @@ from corotui.cli.session import open_directory, open_workflow
 from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
+from corotui.console.render.layout import plain_text
+from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health, ring_document
-from corotui.monitor.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history
+from corotui.monitor.history.past import merged_past
+from corotui.monitor.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history, views_of
 from corotui.monitor.hooks import hooked, read_hooks
+from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.stability.model import RingPast, clipped
+from corotui.monitor.stability.text import loss_events, with_losses
+from corotui.monitor.stability.timeline import Axis, make_axis, make_timeline
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.workflow import Workflow
 
@@ -103,8 +110,11 @@ async def watched_ring(
 
 
 _MAX_RUNS = 1_000  # number of most recent operations to list
+_SHORTEST_AXIS = 900.0  # seconds; a cell should not be shorter than the interval of the readings
+_MAX_LANES = 64
+_GRAPH_LINES = 7
 _SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
-_READ_LOGS_HINT = "Use --read-logs to list the fencings, reboots and promotions in the nodes' logs."
+_READ_LOGS_HINT = "Use --read-logs to list the token losses, fencings, reboots and promotions in the nodes' logs."
 
 
 async def history(args: argparse.Namespace, out: Output) -> int:
@@ -126,24 +136,43 @@ async def history(args: argparse.Namespace, out: Output) -> int:
         return exit_codes.DONE
     events: list[RingEvent] = []
     monitoring_gaps = [Gap(moment, None)]
+    axis = make_axis(now, max(_SHORTEST_AXIS, now - moment), timeline_cells(out.context(now).width))
+    past = RingPast()
+    links: set[int] = set()
     if is_recorded:
         with read_history(directory) as history:
+            past = history.past(min(moment, axis.since), now, axis.step)
+            sample = history.sample_at(now)
+            links = {link.link for view in views_of(sample) for link in view.links} if sample else set()
             events = list(history.events(moment, now))
             monitoring_gaps = list(gaps(history.watched(moment, now), moment, now))
     if args.read_logs:
         async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
             logged = await workflow.ring.log_events.read(moment)
+            ring = await workflow.status.query(look_back=now - moment)
         events = logged.merged(events)
+        past = past if ring.stability is None else merged_past(past, ring.stability.past)
+        links |= {link.link for link in ring.links}
         if logged.unread:
             out.important(f"The logs of {', '.join(logged.unread)} could not be read, so events may be missing.")
-    _print_changes(directory, events, monitoring_gaps, (moment, now), args, out)
+    if not args.csv:
+        _print_timeline(past, [node.name for node in directory.read_cluster().nodes], links, axis, now, out)
+    _print_changes(directory, events, monitoring_gaps, past, (moment, now), args, out)
     return exit_codes.DONE
+
+
+def _print_timeline(past: RingPast, nodes: Sequence[str], links: set[int], axis: Axis, now: float, out: Output) -> None:
+    if past.observed or past.disturbances or past.readings:
+        timeline = make_timeline(past, nodes, links, axis, now)
+        height = min(len(timeline.lanes), _MAX_LANES) + _GRAPH_LINES
+        out.lines(lines_of(plain_text([*render_timeline(timeline, height, now), render_legend()])), [""])
 
 
 def _print_changes(
     directory: Directory,
     events: Sequence[RingEvent],
     monitoring_gaps: Sequence[Gap],
+    past: RingPast,
     period: tuple[float, float],
     args: argparse.Namespace,
     out: Output,
@@ -156,7 +185,16 @@ def _print_changes(
         RingEvent(run.began, EventKind.OPERATION, fields=EventFields(title=run.title, operator=run.operator or None))
         for run in runs
     ]
-    out.document({"since": since, "until": now, "events": events, "gaps": monitoring_gaps, "runs": operations})
+    disturbances = tuple(item for item in past.disturbances if item.at >= since)
+    stability = {
+        "disturbances": to_json_form(disturbances),
+        "observed": to_json_form(clipped(past.ring_observed, since, now)),
+    }
+    out.document(
+        {"since": since, "until": now, "events": events, "gaps": monitoring_gaps, "runs": operations, **stability}
+    )
+    # Programs may count on the re-formed memberships in CSV.
+    events = [*events, *loss_events(disturbances)] if args.csv else with_losses(events, disturbances)
     unmonitored = [
         RingEvent(gap.began, EventKind.NOT_MONITORED, fields=EventFields(until=gap.ended))
         for gap in monitoring_gaps

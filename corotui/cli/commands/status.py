@@ -14,13 +14,14 @@ from corotui.cluster.phrasing import excerpt, format_count
 from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring_document
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import voting_view
+from corotui.monitor.stability.model import RECENT
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes once and print the state of the cluster."""
     async with open_cluster(args, out, evaluate=False) as workflow:
         await workflow.connect_while_importing("status")
-        ring = await workflow.status.query(for_overview=not (args.check or out.json))
+        ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT)
         cluster = workflow.state.cluster.name
     if args.check:
         state = check_state(ring)

@@ -114,6 +114,15 @@ groups:
           description: The nodes are still members. If their other links fail too, the cluster splits.
           command: corotui doctor
 
+      - alert: ClusterUnstable
+        expr: ha_cluster_corosync_unstable == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has lost its token in the last hour.
+          description: A node paused or the network failed. A longer interruption gets a node fenced.
+          command: corotui why
+
       # The time of the event decides, so an old fencing does not fire again after a restart of the exporter.
       - alert: ClusterNodeFenced
         expr: time() - max_over_time(ha_cluster_corosync_last_event_timestamp_seconds{kind="node-fenced"}[15m]) < 900

@@ -18,6 +18,8 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
+from corotui.monitor.stability.model import DisturbanceKind, Stability
+from corotui.monitor.stability.readings import highest
 from corotui.monitor.tools import ring_sequence
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -46,6 +48,16 @@ _METRICS: Final = {
     "node_members": ("Number of members in the node's partition.", "node"),
     "node_ring_sequence": ("Sequence number of the node's ring ID; increases with each new membership.", "node"),
     "retransmits": ("Messages retransmitted since corosync started on the node.", "node"),
+    "unstable": ("Whether the token was lost in the last hour without planned work.", ""),
+    "disturbances": ("Number of unplanned disturbances of the ring in the last hour, by kind.", "kind"),
+    "observed_seconds": ("The part of the last hour for which corosync's log is known.", ""),
+    "token_timeout_seconds": ("The token timeout that the nodes are running with.", ""),
+    "token_wait_seconds": ("The longest wait for the token in the last hour that was logged or sampled.", ""),
+    "node_pressure_ratio": (
+        "Share of the last 10 s in which a task on the node waited for a resource.",
+        "node resource",
+    ),
+    "node_steal_ratio": ("Share of the CPU time that the hypervisor withheld from the node.", "node"),
     "token_losses": ("Tokens lost since corosync started on the node.", "node"),
     "quorate": ("Whether the node's partition is quorate.", "node"),
     "quorum_votes": ("Expected votes, total votes and votes required for quorum, by type.", "node type"),
@@ -128,6 +140,8 @@ def ring_metrics(
     ]
     if ring.pacemaker is not None:
         samples += _pacemaker_samples(ring.pacemaker)
+    if ring.stability is not None:
+        samples += _stability_samples(ring.stability)
     if events is not None:
         samples += _event_samples(ring, events)
     if background is not None:
@@ -172,6 +186,24 @@ def _quorum_samples(ring: Ring) -> Iterator[Sample]:
         yield "link_paths_down", count, (number,)
 
 
+def _stability_samples(stability: Stability) -> Iterator[Sample]:
+    yield "token_timeout_seconds", stability.timers.timeout, ()
+    yield "observed_seconds", sum(period.until - period.since for period in stability.observed), ()
+    yield "token_wait_seconds", highest((stability.longest_sampled, *(item.seconds for item in stability.waits))), ()
+    if stability.observed or stability.losses:
+        yield "unstable", bool(stability.losses), ()
+        for kind in DisturbanceKind:
+            yield "disturbances", len(stability.unplanned(kind)), (kind,)
+
+
+def _load_samples(view: NodeView) -> Iterator[Sample]:
+    if view.load is None:
+        return
+    for resource, percent in (("cpu", view.load.cpu), ("memory", view.load.memory), ("io", view.load.io)):
+        yield "node_pressure_ratio", None if percent is None else percent / 100, (view.name, resource)
+    yield "node_steal_ratio", None if view.load.steal is None else view.load.steal / 100, (view.name,)
+
+
 def _readable_samples(ring: Ring, now: float) -> Iterator[Sample]:
     oldest = now - MAX_AGE
     has_response = any(view.taken_at >= oldest for view in ring.nodes)
@@ -201,6 +233,7 @@ def _node_samples(ring: Ring, now: float) -> Iterator[Sample]:
             yield "node_running", is_responding, node
             yield "quorate", view.quorate, node
             yield from _pmxcfs_samples(view)
+            yield from _load_samples(view)
         if view.reachable and is_responding:
             yield from _corosync_samples(view)
             yield from _link_samples(view, limit=_MAX_PATHS // len(ring.nodes))

@@ -5,25 +5,34 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
-from corotui.console.render.details import render_node_details, render_service
+from corotui.console.render.details import NodeBackground, render_node_details, render_service
 from corotui.console.render.grid import GridItem
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
 from corotui.monitor.overview.model import Overview
+from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.workflow.state import WorkflowState
+
+if TYPE_CHECKING:  # the history would slow down the console's startup
+    from corotui.monitor.history.store import LinkMetrics
 
 _PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler
 
 
 def render_subject(
-    console: Session, subject: object, inspection: Inspection | None, context: RenderContext
+    console: Session,
+    subject: object,
+    inspection: Inspection | None,
+    context: RenderContext,
+    figures: LinkMetrics | None = None,
 ) -> list[Row]:
     """Return the details of a node name or a `GridItem`, or no rows if the cluster has no such subject."""
     ring = console.state.ring
@@ -32,7 +41,9 @@ def render_subject(
         return []
     for node in overview.nodes:
         if node.name == subject:
-            return render_node_details(node, ring, overview, inspection, context)
+            events = recent_events(console.state.ring_events, ring.stability)
+            background = NodeBackground(console.state.facts.get(node.name), events, figures)
+            return render_node_details(node, ring, overview, inspection, context, background)
     for row in overview.rows:
         if isinstance(subject, GridItem) and row.name == subject.service:
             return render_service(row, ring, overview, inspection, context)

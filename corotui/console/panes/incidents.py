@@ -23,12 +23,13 @@ from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.presentation import silence_notes
 from corotui.diagnosis.incidents.report_file import write_report
-from corotui.diagnosis.incidents.selection import gravest
+from corotui.diagnosis.incidents.selection import gravest, nearest, with_recent
 from corotui.errors import UsageError
 from corotui.stack.logs.model import LogEvent
 from corotui.workflow.state import WorkflowState
 
 _PERIODS = (7, 30)  # days
+_SAME_MOMENT = 60.0  # seconds between a moment of the timeline and its incident
 
 
 class IncidentsPane(QueryPane):
@@ -41,6 +42,7 @@ class IncidentsPane(QueryPane):
         super().__init__(console)
         self._days = _PERIODS[0]
         self._chosen: tuple[float, tuple[str, ...]] | None = None  # start and nodes, which survive a refresh
+        self._wanted: tuple[float, IncidentReport | None] | None = None  # a time, and the report that is too old for it
         self._page: tuple[Incident, int, list[Row]] | None = None
         # The line below the title repeats the node names once they have scrolled out of view.
         self.title_line.styles.height = 1
@@ -86,12 +88,30 @@ class IncidentsPane(QueryPane):
     def update_content(self) -> None:
         """Render the incident and the names of its columns."""
         super().update_content()
+        if self._wanted is not None and self.state.incidents is not self._wanted[1]:
+            self._choose_at(self._wanted[0])
         self._show_column_names()
+
+    def activate(self) -> None:
+        super().activate()
+        at = self.console.incident_at
+        self.console.incident_at = None
+        self._wanted = None if at is None else (at, self.state.incidents)
+
+    def _choose_at(self, at: float) -> None:
+        self._wanted = None
+        incident = nearest(self._incidents, at, at)
+        if incident is None or not incident.start - _SAME_MOMENT <= at <= incident.end + _SAME_MOMENT:
+            self.console.show_ring()
+            self.console.show_message(f"The logs have no incident at {format_datetime(at)}.")
+            return
+        self._chosen = (incident.start, incident.nodes)
+        super().update_content()
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         report = state.incidents
         incident = self.incident
-        if report is None:
+        if report is None or self._wanted is not None:
             return context.text("Waiting for the logs." if state.busy else "Press r to read the nodes' logs.")
         if incident is None:
             return sections(context.text(_nothing_found(report)), render_coverage(report, context))
@@ -139,7 +159,15 @@ class IncidentsPane(QueryPane):
 
     def query_nodes(self) -> None:
         since = self.style_context.now() - self._days * 86400
-        self.start(self.workflow.incidents.find, since)
+        if self._wanted is None:
+            self.start(self.workflow.incidents.find, since)
+            return
+        at = self._wanted[0]
+        self.start(
+            self.workflow.incidents.find,
+            since,
+            lambda report: with_recent(nearest(report.incidents, at, at), report.incidents),
+        )
 
     def _change_period(self, days: int) -> None:
         self._days = days

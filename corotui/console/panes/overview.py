@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from textual.app import ComposeResult
 from textual.containers import Horizontal
@@ -34,12 +35,19 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.overview.model import Overview
 from corotui.monitor.overview.nodes import OverviewNode
+from corotui.monitor.stability.text import recent_events
+from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.state import RebootStatus, WorkflowState
+
+if TYPE_CHECKING:
+    from corotui.console.timeline_view import TimelineView
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
 _MIN_EVENTS_HEIGHT = 4  # lines, including the rule
 _MIN_HEIGHT = 12  # lines of the pane below which the events are hidden
 _TALL_OUTPUT_LINES = 5  # lines of a failed command that a tall pane shows
+_MIN_TIMELINE = 9  # lines
+_MAX_TIMELINE = 18
 _TALL = 30  # lines of the pane from which it shows more problems, and a wide pane also shows the details
 
 
@@ -57,6 +65,9 @@ class OverviewPane(ClusterPane):
         """The services, and the groups of healthy nodes and fence devices, whose folding the operator has changed."""
         self._grid: tuple[object, list[Row]] = (None, [])
         """The rows of the grid, with everything that they were rendered from."""
+        self._timeline: TimelineView | None = None
+        self._down: set[str] = set()
+        self._has_new_outage = False
         self._above = Horizontal(self.row_list)
         self._events = RowList(focusable=False)
         self._preview = RowList(focusable=False)
@@ -99,12 +110,29 @@ class OverviewPane(ClusterPane):
         nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)
         services = self._render_services(ring, overview, context)
         note = [] if state.running_reboot else self.render_operation_note(state, context)
+        down = {row.name for row in overview.rows if row.state is ServiceState.DOWN and row.needs_attention}
         rows = sections([*note, *problems], nodes, services)
+        if down and len(rows) > self.last_size.height - 1:
+            rows = sections([*note, *problems], services, nodes)  # the grid begins with what is down
+        self._has_new_outage = not down <= self._down
+        self._down = down
         if is_planned_work(state, overview.troubles):
             rows = [LazyRow(partial(_planned, row), row.about) for row in rows]
         if reboot is None:
-            return rows
+            return sections(rows, self._render_timeline(ring, len(rows), context))
         return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
+
+    def _render_timeline(self, ring: Ring, used: int, context: RenderContext) -> list[Row]:
+        """Return the last hour, if a tall pane has room for it above the events."""
+        height = self.last_size.height
+        room = min(_MAX_TIMELINE, height - height // 3 - used - 3)
+        if ring.stability is None or not self._is_tall or room < _MIN_TIMELINE:
+            return []
+        if self._timeline is None:
+            from corotui.console.timeline_view import TimelineView  # imported late to speed up the first frame
+
+            self._timeline = TimelineView(self.console)
+        return self._timeline.render(ring, context, room)
 
     def _render_reboot(self, reboot: RebootStatus, context: RenderContext) -> list[Row]:
         rows = render_reboot(reboot, context)
@@ -150,20 +178,23 @@ class OverviewPane(ClusterPane):
         """Render the grid, and give the remaining lines to the events."""
         super().update_content()
         self._update_below()
+        if self._has_new_outage:
+            self.row_list.show_from(0)
 
     def _update_below(self) -> None:
         if not (self.display and self.last_size):
             return
         width, height = self.last_size
+        recent = recent_events(self.state.ring_events, self.state.ring.stability if self.state.ring else None)
         has_preview = self._is_tall and width >= WIDE
-        least = height * 2 // 5 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(self.state.ring_events))
-        if self.state.reboot is not None and not has_preview:
+        least = height // 3 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(recent))
+        if (self.state.reboot is not None or self._down) and not has_preview:
             least = 0  # the services matter more
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
         self._below.styles.height = below
         self._preview.display = has_preview
         context = self.style_context.render_context((width // 2 if has_preview else width) - 2)
-        events = render_events(self.state.ring_events[-max(1, below) :], context)
+        events = render_events(recent[-max(1, below) :], context)
         self._events.set_rows([Row(row.line) for row in (Row(context.rule("Events")), *events)][:below])
         if has_preview:
             details = render_subject(self.console, self.selected, None, context)

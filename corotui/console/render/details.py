@@ -3,25 +3,42 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
+from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_duration, format_list
+from corotui.cluster.phrasing import (
+    format_age,
+    format_clock,
+    format_count,
+    format_datetime,
+    format_duration,
+    format_list,
+)
+from corotui.conf.document import running_nodes
 from corotui.console.render.grid import render_cell, render_notes, render_state, state_mark
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
+from corotui.console.render.node_links import render_links
 from corotui.console.render.overview import render_condition
+from corotui.console.render.ring import render_events
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.model import Ring
+from corotui.monitor.model import NodeView, Ring, RingEvent
 from corotui.monitor.overview.details import CandidateNode, NodeDetails, ServiceDetails, node_details, service_details
 from corotui.monitor.overview.grid import GridRow, RowKind
 from corotui.monitor.overview.model import Overview
 from corotui.monitor.overview.nodes import OverviewNode
+from corotui.stack.facts.model import NodeFacts
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
 from corotui.stack.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.stack.pacemaker.values import format_score
 
+if TYPE_CHECKING:  # the history would slow down the console's startup
+    from corotui.monitor.history.store import LinkMetrics
+
 _INDENT = "  "
+_MAX_EVENTS = 5
 _DAY = 86400.0
 _COVERAGE = {
     CoverageKind.WATCHDOG: "Pacemaker waits until the node's watchdog has reset it (SBD).",
@@ -222,15 +239,36 @@ def _render_result(operation: AgentOperation) -> StyledLine:
 # Nodes
 
 
+@dataclass(frozen=True, slots=True)
+class NodeBackground:
+    """What is known about a node besides the state of the cluster."""
+
+    facts: NodeFacts | None = None
+    events: Sequence[RingEvent] = ()
+    """The recent events of the whole cluster."""
+    figures: LinkMetrics | None = None
+
+
 def render_node_details(
-    node: OverviewNode, ring: Ring, overview: Overview, inspection: Inspection | None, context: RenderContext
+    node: OverviewNode,
+    ring: Ring,
+    overview: Overview,
+    inspection: Inspection | None,
+    context: RenderContext,
+    background: NodeBackground = NodeBackground(),  # noqa: B008 - immutable
 ) -> list[Row]:
-    """Return what a node runs, how it is fenced, its attributes and its operations."""
+    """Return a node's software, addresses, services, links, events, fencing, attributes and operations."""
     details = node_details(node, overview, ring.pacemaker, ring.cib, inspection)
     head = [Row(StyledLine((node.name, "strong"), "  ", render_condition(node)))]
     for finding in ring.findings:
         if finding.node == node.name:
             head += context.text(f"{finding.what} {finding.why}".strip(), first=mark(finding.severity))
+    view = next((view for view in ring.nodes if view.name == node.name), None)
+    links: list[Row] = []
+    if view is not None:
+        head += _render_facts(view, ring, background.facts, context)
+        links = render_links(view, context, background.figures) if view.reachable and view.running else []
+    events = [event for event in background.events if node.name in (event.node, *event.fields.nodes)][-_MAX_EVENTS:]
     services = [(row.name, render_cell(cell)) for row, cell in details.instances]
     heading, *lines = context.table(["service", "state"], services[:MAX_LISTED])
     if len(services) > MAX_LISTED:
@@ -238,10 +276,38 @@ def render_node_details(
     return sections(
         head,
         [heading, *lines] if lines else [],
+        links,
+        _section("Events", [Row(row.line) for row in render_events(events, context)] if events else []),
         _section("Fencing", _render_fencing(details, context)),
         _section("Attributes", context.text(_pairs(details.attributes)) if details.attributes else []),
         _section("Operations", _render_operations(details.operations, inspection, context)),
     )
+
+
+def _render_facts(view: NodeView, ring: Ring, facts: NodeFacts | None, context: RenderContext) -> list[Row]:
+    software = [f"corosync {view.corosync_version}" if view.corosync_version else ""]
+    if ring.pacemaker is not None and ring.pacemaker.version:
+        software.append(f"Pacemaker {ring.pacemaker.version.partition('-')[0]} on the DC")
+    system = [facts.os.name, f"kernel {facts.os.kernel}" if facts.os.kernel else ""] if facts else []
+    booted_at = ring.stability.booted_at.get(view.name) if ring.stability and view.reachable else None
+    if booted_at is not None:
+        system.append(f"up for {format_age(max(60.0, context.now - booted_at))}")
+    listed = (entry for other in ring.nodes for entry in running_nodes(other.settings, ()))
+    own = next((entry for entry in listed if entry.label == view.name or entry.nodeid == (view.node_id or 0)), None)
+    addresses = [f"{address} (link {link})" for link, address in own.addresses.items()] if own else []
+    membership = []
+    if view.is_responding:
+        membership.append("" if view.node_id is None else f"node ID {view.node_id}")
+        membership.append(f"ring ID {view.ring_id}" if view.ring_id else "")
+        membership.append(f"{format_count(len(view.members), 'member')}, {'quorate' if view.quorate else 'no quorum'}")
+        membership.append("" if view.votes is None else f"{view.votes} of {view.total_votes} votes")
+    rows = []
+    for label, parts in (("software", software), ("system", system), ("address", addresses), ("ring", membership)):
+        if any(parts):
+            rows += context.text(", ".join(filter(None, parts)), first=faint(f"{label:10}"))
+    if view.error and not any(finding.node == view.name for finding in ring.findings):
+        rows += context.text(view.error, style="broken")
+    return rows
 
 
 def _render_fencing(details: NodeDetails, context: RenderContext) -> list[Row]:

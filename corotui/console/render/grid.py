@@ -118,7 +118,7 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
         return EMPTY_LINE
     glyph, word, style = _look(cell)
     line = StyledLine(mark(glyph), (word, style))
-    score = EMPTY_LINE if cell.score is None else faint(f" {_short_score(cell.score)}")
+    score = EMPTY_LINE if cell.score is None else faint(f", score {_short_score(cell.score)}")
     if cell.replica is not None and cell.replica.state is not ReplicaState.UNKNOWN and not cell.replica.is_unfit:
         score = faint(f" {cell.replica.lag}".rstrip())
     elif cell.replica is not None and cell.replica.state.is_fault:

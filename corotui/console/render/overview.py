@@ -22,8 +22,10 @@ from corotui.console.render.layout import (
 )
 from corotui.console.render.table import Column, render_table
 from corotui.monitor.model import Ring
+from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.stability.text import describe_counts, describe_margin
 
 MAX_UNFOLDED_NODES: Final = 5
 HEALTHY_NODES: Final = object()
@@ -50,6 +52,8 @@ def render_problems(ring: Ring, overview: Overview, context: RenderContext, most
     if (taken_at := stale_services_time(ring, context.now)) is not None:
         text = f"The services are shown as they were at {format_clock(taken_at)}."
         rows += context.text(text, style="needs", first=mark("old"))
+    if failover := describe_failover(ring, context.now):
+        rows += context.text(failover, style="strong", first=mark("running"))
     findings = sorted((finding for finding in ring.findings if finding.severity in _STYLES), key=_urgency)
     for finding in findings[:most]:
         line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
@@ -59,9 +63,21 @@ def render_problems(ring: Ring, overview: Overview, context: RenderContext, most
         rows[-1] = Row(StyledLine(rows[-1].line.truncate(context.width - more.width), more))
     if are_services_unread(ring) and ring.any_reachable:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
+    if not rows and ring.stability is not None and ring.stability.losses:
+        rows += context.text(describe_margin(ring.stability), style="needs", first=mark("needs"))
     if not rows and not overview.troubles:
         rows += context.text("Nothing has failed.", first=mark("done"))
     return rows
+
+
+def render_stability(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return the disturbances of the last hour and the margin, or nothing until the logs have been read."""
+    stability = ring.stability
+    if stability is None or not any(view.running for view in ring.nodes):
+        return []
+    style: StyleName = "needs" if stability.losses else ""
+    margin = describe_margin(stability)
+    return [*context.text(describe_counts(stability), style=style), *(context.text(margin) if margin else ())]
 
 
 def _urgency(finding: Finding) -> tuple[bool, bool]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -15,7 +14,6 @@ from corotui.cluster.short_names import table_labels
 from corotui.console.render.findings import render_finding
 from corotui.console.render.layout import (
     GLYPHS,
-    SPARKS,
     STALE_AFTER,
     Piece,
     RenderContext,
@@ -35,6 +33,7 @@ from corotui.monitor.model import NodeView, Ring, RingEvent
 from corotui.monitor.pmxcfs import pmxcfs_summary
 from corotui.monitor.quorum import members_without_device
 from corotui.monitor.ready import ring_need
+from corotui.monitor.stability.text import count_losses
 from corotui.stack.pacemaker.status import Pacemaker
 
 _WIDE_CELL = 9
@@ -53,28 +52,14 @@ _MAX_EVENTS = 100
 """The number of most recent events that are shown."""
 
 
-_MAX_SAMPLES = 120
-"""The number of latency samples kept for each link."""
-
-Latencies = dict[int, deque[int]]
-"""Maps each link number to a series of latencies in microseconds, averaged over all nodes, oldest first."""
-
-
-def add_latencies(latencies: Latencies, ring: Ring) -> None:
-    """Append the current latency of each link to that link's latency history."""
-    for link in ring.links:
-        if link.latency is not None:
-            latencies.setdefault(link.link, deque(maxlen=_MAX_SAMPLES)).append(link.latency)
-
-
-def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, context: RenderContext) -> list[Row]:
+def render_ring(ring: Ring, history: Sequence[Row], context: RenderContext) -> list[Row]:
     """Return the node matrix, links and findings, followed by the `history` rows."""
     findings = [finding for finding in ring.findings if finding.severity is not Severity.OK]
     return [
         *sections(
             [
                 *render_matrix(ring, context),
-                *_render_links(ring, latencies, context),
+                *_render_links(ring, context),
                 *render_device(ring),
                 *render_pmxcfs(ring, context),
                 *_render_pacemaker_summary(ring, context),
@@ -255,22 +240,22 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
 # Links
 
 
-def _render_links(ring: Ring, latencies: Latencies, context: RenderContext) -> list[Row]:
+def _render_links(ring: Ring, context: RenderContext) -> list[Row]:
     """Return a summary row for each link, followed by the error counters."""
     rows: list[Row] = []
     for link in ring.links:
-        sparkline = render_sparkline(latencies.get(link.link, ()), 13)
         paths: Piece = (f"{link.connected} of {link.paths} paths up", "needs")
         if link.connected == link.paths:
             paths = ("1 path up" if link.paths == 1 else f"all {link.paths} paths up", "context")
-        line = StyledLine(
-            f"link {link.link}   ", (f"{sparkline:<13}", "accent"), f"  {latency_text(link.latency):>8}   ", paths
-        )
-        rows.append(Row(line))
+        # knet's average includes the pongs that waited for a paused node.
+        latency = "" if link.latency is None else f", knet's average latency is {latency_text(link.latency)}"
+        rows.append(Row(StyledLine(f"link {link.link}      ", paths, faint(latency))))
     downs = [link.down_count for link in ring.links if link.down_count is not None]
     retransmits = [node.retransmits for node in ring.nodes if node.retransmits is not None]
     parts = [format_count(sum(downs), "link failure")] if downs else []
     parts += [f"{format_count(sum(retransmits), 'message')} retransmitted"] if retransmits else []
+    if losses := max((node.token_losses or 0 for node in ring.nodes), default=0):
+        parts.insert(0, count_losses(losses))
     if rows and parts:
         rows += context.note(f"since corosync started: {', '.join(parts)}")
     return rows
@@ -279,19 +264,6 @@ def _render_links(ring: Ring, latencies: Latencies, context: RenderContext) -> l
 def latency_text(microseconds: int | None) -> str:
     """Return a formatted latency, or "" if none was measured."""
     return "" if microseconds is None else format_latency(microseconds / 1000)
-
-
-def render_sparkline(values: Sequence[int], width: int) -> str:
-    """Return a sparkline of the last `width` values.
-
-    The scale runs from the smallest value to the largest value, or to twice the smallest value if that is greater.
-    """
-    last = list(values)[-width:]
-    if not last:
-        return ""
-    lowest = min(last)
-    span = max(max(last) - lowest, lowest, 1)
-    return "".join(SPARKS[(value - lowest) * (len(SPARKS) - 1) // span] for value in last)
 
 
 def render_device(ring: Ring) -> list[Row]:

@@ -24,7 +24,7 @@ from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.limits import InputLimitError
-from corotui.stack.logs.recognize import phrases_of
+from corotui.stack.logs.parser import phrases_of
 from corotui.stack.logs.text_input import read_chunks, text_blocks
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
 

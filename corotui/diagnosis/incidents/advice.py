@@ -173,7 +173,7 @@ def _for_network(index: EventIndex, trigger: Trigger, events: list[LogEvent]) ->
     backups = [event for event in events if event.kind is LogKind.BACKUP_STARTED]
     if trigger.kind in _NETWORK_TRIGGERS:
         yield from _for_links(index, trigger, events)
-    if backups and trigger.kind in (*_NETWORK_TRIGGERS, TriggerKind.PAUSE):
+    if backups and trigger.kind in (*_NETWORK_TRIGGERS, TriggerKind.PAUSE, TriggerKind.PAUSE_OR_NETWORK):
         yield Prevention(PreventionKind.LIMIT_BACKUP, evidence=tuple(backups))
 
 

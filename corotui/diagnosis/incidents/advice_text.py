@@ -25,7 +25,7 @@ _PREVENTION = {
     ),
     PreventionKind.AVOID_PAUSES: (
         "Find what suspended corosync on {node}, such as a snapshot, live migration or swapping. "
-        "If pauses are unavoidable, set a token timeout that is longer than they are."
+        "If pauses are unavoidable, `corotui review` proposes a token timeout."
     ),
     PreventionKind.LIMIT_MEMORY: (
         "Limit the memory of the workload on {node}, and protect {subject} with OOMScoreAdjust=-1000 in its unit."
@@ -120,9 +120,7 @@ _UNKNOWNS = {
         "Without corosync's log of {node} for this time, a network failure looks the same as a crash or a freeze."
     ),
     UnknownKind.WHY_SBD_MESSAGE: "The reason for the message in the SBD slot of {node} is in the sender's log.",
-    UnknownKind.WHY_PAUSED: (
-        "corotui searched the log of {node} only for kernel lockups, and did not find what paused corosync."
-    ),
+    UnknownKind.WHY_PAUSED: ("No line in the log of {node} shows what paused corosync."),
     UnknownKind.WHERE_PACKETS_LOST: (
         "corotui searched for failed interfaces and for network commands that were run with sudo. "
         "It cannot tell whether a cable, switch, firewall or load dropped packets."

@@ -221,7 +221,7 @@ def _symptom(
     symptom = ObservedSymptom(trigger.at + trigger.evidence[-1].line.resolution, (trigger.node,), errors=texts)
     if trigger.kind in RESOURCE_TRIGGERS:
         return _resource_symptom(index, trigger, replace(symptom, names=(trigger.subject, *names)))
-    if trigger.kind in (TriggerKind.NETWORK, TriggerKind.NIC_DOWN):
+    if trigger.kind in (TriggerKind.NETWORK, TriggerKind.PAUSE_OR_NETWORK, TriggerKind.NIC_DOWN):
         nodes = (trigger.node,) if trigger.node else index.nodes
         return ObservedSymptom(
             symptom.at, nodes, (trigger.subject,), period=_LINK_TIMEOUT, uses_network=not trigger.user

@@ -19,9 +19,9 @@ _VAGUE = (TriggerKind.SILENT, TriggerKind.UNREACHABLE, TriggerKind.UNKNOWN)
 """What any reset can look like, because it destroys the node's last lines."""
 _APPEARANCES = {
     "fence": {TriggerKind.FENCE_REQUEST: _AT_ONCE, **dict.fromkeys(_VAGUE, _UNTIL_NOTICED)},
-    "isolate": dict.fromkeys((TriggerKind.NETWORK, *_VAGUE), _UNTIL_NOTICED),
+    "isolate": dict.fromkeys((TriggerKind.NETWORK, TriggerKind.PAUSE_OR_NETWORK, *_VAGUE), _UNTIL_NOTICED),
     "kill-corosync": {TriggerKind.DAEMON_DIED: _AT_ONCE, **dict.fromkeys(_VAGUE, _UNTIL_NOTICED)},
-    "link": {TriggerKind.NETWORK: _UNTIL_NOTICED},
+    "link": dict.fromkeys((TriggerKind.NETWORK, TriggerKind.PAUSE_OR_NETWORK), _UNTIL_NOTICED),
     "quorum-device": {TriggerKind.QDEVICE_LOST: _UNTIL_NOTICED},
 }
 """For each case, the triggers that its fault looks like, and the seconds within which the cluster notices each."""

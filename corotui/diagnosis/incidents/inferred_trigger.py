@@ -11,6 +11,7 @@ from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.index import Reboot
 from corotui.diagnosis.incidents.loss import LOOKBACK, Loss, left_and_rejoined
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
+from corotui.monitor.stability.model import outlasts_pause
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import JOURNAL, LogEvent
@@ -167,6 +168,8 @@ def _network(loss: Loss, node: str, at: float, signs: Sequence[LogEvent]) -> Tri
     command = commands.network_command(loss.index, at)
     if command is None and loss.is_one_sided(node) and not _was_reset(loss, node):
         return Trigger(TriggerKind.UNREACHABLE, "", at, Confidence.UNKNOWN, evidence=(signs[0],))
+    if command is None and _may_be_pause(loss, node, signs):
+        return Trigger(TriggerKind.PAUSE_OR_NETWORK, node, at, Confidence.LIKELY, evidence=(signs[0],))
     # If every node lost the others and no single one was fenced, the failure belongs to no node.
     hosts = (fencing for fencing in loss.fencings if fencing.method is not FenceMethod.GUEST)
     fenced = {fencing.target for fencing in hosts if fencing.outcome is FenceOutcome.SUCCEEDED}
@@ -180,3 +183,17 @@ def _network(loss: Loss, node: str, at: float, signs: Sequence[LogEvent]) -> Tri
         user=command.user if command else "",
         evidence=(command, signs[0]) if command else (signs[0],),
     )
+
+
+def _may_be_pause(loss: Loss, node: str, signs: Sequence[LogEvent]) -> bool:
+    """True if all nodes stayed members, and the ring recovered as soon as it would have after a pause."""
+    losses = loss.episode.of(Signal.LOSS)
+    if loss.fencings or any(event.left for event in losses):
+        return False
+    failed = {event.link for event in loss.find("", LogKind.LINK_DOWN, before=loss.token_timeout + 1)}
+    if failed and loss.index.links - failed:
+        return False  # a pause takes down all links
+    formed = next(loss.index.following(LogKind.MEMBERSHIP, loss.noticed), None)
+    if formed is None or formed.left:
+        return False
+    return not node or not loss.token_timeout or not outlasts_pause(signs[0].at, formed.at, loss.token_timeout)

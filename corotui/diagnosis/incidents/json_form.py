@@ -16,6 +16,7 @@ from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
 _SECTION_KEYS = {
     "Cause": "trigger",
     "Error": "errors",
+    "Machine": "activity",
     "Fencing": "fencings",
     "Outage": "downtimes",
     "Promoted": "promotions",

@@ -18,6 +18,7 @@ from corotui.cluster.text import one_line
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.change_records import file_events, login_events, package_events
 from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.live_activity import ReadReadings, with_activity
 from corotui.diagnosis.incidents.live_errors import with_last_errors
 from corotui.diagnosis.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
 from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
@@ -80,10 +81,12 @@ async def find_incidents(
     timeout: float | None = None,
     focus: IncidentFocus | None = recent_and_severe,
     slow_nodes: SlowNodePolicy | None = None,
+    readings: ReadReadings = lambda _: (),
 ) -> IncidentReport:
     """Return the incidents on the nodes since a time. Raises the errors of `collect_logs`.
 
-    `focus` selects the incidents for which the last errors are read and the scheduler's decisions are replayed.
+    `focus` selects the incidents for which the last errors and the machines' activity are read, and the scheduler's
+    decisions are replayed.
     """
     nodes = await _collect_nodes(shells, since, timeout, Purpose.WORK, slow_nodes or SlowNodePolicy())
     index = await asyncio.to_thread(EventIndex, _log_set(nodes, names))
@@ -92,6 +95,7 @@ async def find_incidents(
     if focus is None:
         return report
     report = await with_last_errors(shells, index, report, focus(report))
+    report = await with_activity(shells, index, report, focus(report), readings)
     return report.updated(await verify_on_nodes(shells, index, focus(report)))
 
 

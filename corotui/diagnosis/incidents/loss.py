@@ -49,7 +49,7 @@ class Loss:
         return events[0].at if events else self.episode.first
 
     @cached_property
-    def _token_timeout(self) -> float:
+    def token_timeout(self) -> float:
         """The longest token timeout that corosync logged, or 0 if it logged none."""
         return max([event.seconds or 0.0 for event in self.episode.of(Signal.LOSS)], default=0.0)
 
@@ -156,7 +156,7 @@ class Loss:
             event.at for event in self.episode.rejoins if node in self.index.names.joined(event) and not event.left
         ]
         restart = min([self.noticed + LOOKBACK, *(event.at for event in started), *returns])
-        token = self._token_timeout
+        token = self.token_timeout
         events = self.find(node, *_NETWORK_SIGNS, before=token + 2 if token else LOOKBACK, after=LOOKBACK)
         signs = [event for event in events if _is_new_loss(self.index, event)]
         # What the node logged before its previous membership was complete belongs to an earlier change.
@@ -174,7 +174,7 @@ class Loss:
         return not any(self.signs_of_life(peer) for peer in peers)
 
     def first_symptoms(self) -> list[LogEvent]:
-        token = self._token_timeout
+        token = self.token_timeout
         symptoms = self.find("", LogKind.LINK_DOWN, LogKind.TOKEN_LATE, before=token + 1 if token else 10)
         if not token:
             symptoms += self._links_down_before_late_token()

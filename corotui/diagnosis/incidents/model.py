@@ -12,6 +12,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.monitor.json_form import TRANSIENT
+from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
 from corotui.stack.pacemaker.input_changes import InputChange
 
@@ -58,6 +59,8 @@ class TriggerKind(StrEnum):
 
     NETWORK = "network"
     """The node was running, but could not reach the other nodes."""
+    PAUSE_OR_NETWORK = "pause-or-network"
+    """The token was lost briefly. corosync does not log a short pause, so the logs fit both."""
     NIC_DOWN = "nic-down"
     NIC_HANG = "nic-hang"
     PACKETS_REJECTED = "packets-rejected"
@@ -507,6 +510,8 @@ class Incident:
     sides: tuple[SplitSide, ...] = ()
     number: int = 0
     """The position in the report, counted from 1."""
+    activity: tuple[Observation, ...] = ()
+    """What the machines were doing during a token loss or a timeout."""
 
     @property
     def result_at(self) -> float:

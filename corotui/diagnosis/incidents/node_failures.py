@@ -14,7 +14,13 @@ from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutc
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
-_UNDATED_TRIGGERS = (TriggerKind.NETWORK, TriggerKind.SILENT, TriggerKind.UNREACHABLE, TriggerKind.UNKNOWN)
+_UNDATED_TRIGGERS = (
+    TriggerKind.NETWORK,
+    TriggerKind.PAUSE_OR_NETWORK,
+    TriggerKind.SILENT,
+    TriggerKind.UNREACHABLE,
+    TriggerKind.UNKNOWN,
+)
 """The time of these triggers is when something was noticed, not when it happened."""
 _LOCAL_TRIGGERS = (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED)
 """After these triggers, the node's other resources keep running until it is fenced."""

@@ -10,6 +10,7 @@ from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, Unknown
 from corotui.diagnosis.incidents.text import Sentence, line_location
+from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent
 
 ROLE_LABELS = {EntryRole.CONTEXT: "before", EntryRole.TRIGGER: "cause", EntryRole.RECOVERY: "recovery"}
@@ -45,7 +46,7 @@ def quoted_lines(events: Iterable[LogEvent]) -> Iterator[tuple[str, str]]:
         yield line_location(line), f"{format_datetime(line.at)}{fraction} {line.node} {tag}: {line.text.strip()}"
 
 
-def silence_notes(source: Statement | Unknown) -> list[str]:
+def silence_notes(source: Statement | Unknown | Observation) -> list[str]:
     """Describe the periods of the logs on which a statement relies because they have no contrary line."""
     return [
         f"The log of {silence.node} has no contrary line from {format_datetime(silence.start)} to "

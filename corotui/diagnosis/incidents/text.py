@@ -36,6 +36,7 @@ from corotui.diagnosis.incidents.model import (
 )
 from corotui.diagnosis.incidents.resources import shared_failures
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
+from corotui.monitor.stability.observation import Observation, describe_observation
 from corotui.stack.logs.event_text import describe_event, describe_links
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogLine
@@ -63,6 +64,9 @@ _HEADLINES = {
 # The placeholders are fields of Trigger, and `probably` for a trigger that is only inferred.
 _TRIGGERS = {
     TriggerKind.NETWORK: "{node} was running, but was {probably}cut off from other nodes by a network failure",
+    TriggerKind.PAUSE_OR_NETWORK: (
+        "Corosync on {node} paused briefly, or the network to it failed. The logs cannot tell which"
+    ),
     TriggerKind.NIC_DOWN: "The interface {subject} of {node} lost its carrier, which {probably}cut off corosync",
     TriggerKind.NIC_HANG: "The interface {subject} of {node} hung, which {probably}cut off corosync",
     TriggerKind.PACKETS_REJECTED: "Corosync could not authenticate packets, which {probably}split the cluster",
@@ -110,6 +114,7 @@ _TEST_FAULTS = {
 _SHORT_CAUSES = {
     TriggerKind.FAILOVER_TEST: "failover test: {action}",
     TriggerKind.NETWORK: "network failure",
+    TriggerKind.PAUSE_OR_NETWORK: "pause or network",
     TriggerKind.NIC_DOWN: "{subject} lost its carrier",
     TriggerKind.NIC_HANG: "{subject} hung",
     TriggerKind.PACKETS_REJECTED: "packets rejected",
@@ -198,7 +203,7 @@ class Sentence:
     """The text of a statement or an open question, and the value that has its log lines."""
 
     text: str
-    source: Statement | Unknown
+    source: Statement | Unknown | Observation
 
 
 def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, list[Sentence]]]:
@@ -211,6 +216,7 @@ def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, lis
         ("Also", [Sentence(decision_text(decision), decision) for decision in further_decisions(incident)]),
         ("Sides", [Sentence(side_text(side), side) for side in sides]),
         ("Error", [Sentence(error_text(error), error) for error in incident.errors]),
+        ("Machine", [Sentence(describe_observation(item), item) for item in incident.activity]),
         ("Fencing", [Sentence(fencing_text(fencing), fencing) for fencing in incident.fencings]),
         ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in incident.downtimes]),
         ("Promoted", [Sentence(_promotion_text(promotion), promotion) for promotion in incident.promotions]),
@@ -347,6 +353,8 @@ def _failure(trigger: Trigger) -> str:
         return f"The kernel of {trigger.node} crashed. Its kdump kernel reported that to fence_kdump"
     if trigger.kind is TriggerKind.NETWORK and not trigger.node:
         return f"The nodes were running, but packets between them were {probably}lost or delayed"
+    if trigger.kind is TriggerKind.PAUSE_OR_NETWORK and not trigger.node:
+        return "Corosync paused briefly on some node, or the network failed. The logs cannot tell which"
     if trigger.is_side_unknown:
         return f"{trigger.evidence[0].node} lost contact with other nodes. The logs do not show which side failed"
     if trigger.kind is TriggerKind.RESOURCE_FAILED and not trigger.action:

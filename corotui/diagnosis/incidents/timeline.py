@@ -18,7 +18,7 @@ MAX_ENTRIES = 200
 _CONTEXT_PERIOD = 60.0  # seconds before the trigger
 _BACKUP_PERIOD = 7200.0  # a backup that began this long before may still be running
 _CONTEXT_UNITS = 3
-_UNEXPLAINED_LOSSES = (TriggerKind.NETWORK, TriggerKind.SILENT, TriggerKind.UNREACHABLE)
+_UNEXPLAINED_LOSSES = (TriggerKind.NETWORK, TriggerKind.PAUSE_OR_NETWORK, TriggerKind.SILENT, TriggerKind.UNREACHABLE)
 _UNIT_KINDS = (LogKind.UNIT_STARTING, LogKind.UNIT_STARTED, LogKind.UNIT_STOPPING)
 _CONTEXT_KINDS = frozenset(
     {

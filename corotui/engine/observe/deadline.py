@@ -4,36 +4,11 @@ from __future__ import annotations
 
 import time
 
-from corotui.classes import dataclass
 from corotui.cluster.phrasing import FEW_NAMES, format_list
 from corotui.engine.observe.waits import Waits
-from corotui.stack.pacemaker.cib_timeouts import operation_timeout, total_fencing_timeout
+from corotui.stack.pacemaker.awaited import AwaitedOperation, running_operations
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.status import Pacemaker
-
-_FENCING = "fencing"
-
-
-@dataclass(frozen=True, slots=True)
-class AwaitedOperation:
-    """An operation of a resource agent, or the fencing of a node. A repetition is equal to the first attempt."""
-
-    task: str
-    node: str
-    resource: str = ""
-
-    @property
-    def text(self) -> str:
-        """A phrase such as "the start operation of db on node2"."""
-        if self.task == _FENCING:
-            return f"the fencing of {self.node}"
-        return f"the {self.task} operation of {self.resource} on {self.node}"
-
-    def timeout(self, cib: CibCopy) -> float:
-        """Return the seconds that Pacemaker allows the operation."""
-        if self.task == _FENCING:
-            return total_fencing_timeout(cib.config, self.node)
-        return operation_timeout(cib, self.resource, self.task)
 
 
 class ProgressDeadline:
@@ -76,7 +51,7 @@ class ProgressDeadline:
     def update(self, state: Pacemaker, cib: CibCopy) -> None:
         """Evaluate a successful query, and report the obstacle and the timeout as those of the current wait."""
         now = time.monotonic()
-        running = _running_operations(state, cib)
+        running = running_operations(state, cib)
         # The history also has the operations that began and ended between two queries.
         recorded = {AwaitedOperation(item.task, item.node, item.resource) for item in cib.history.operations}
         ended = recorded.union(self._running).difference(running)
@@ -102,14 +77,3 @@ class ProgressDeadline:
         if self.obstacle:
             self._waits.timed_out = f"The wait timed out, because {self.obstacle}."
         return True
-
-
-def _running_operations(state: Pacemaker, cib: CibCopy) -> list[AwaitedOperation]:
-    # A status that was derived from a copy of the CIB has no fence history.
-    unclean = [node.name for node in state.nodes if node.unclean and state.fences]
-    running = [AwaitedOperation(_FENCING, name) for name in (*state.pending_fencing, *unclean)]
-    online = {node.name for node in state.nodes if node.online}.union(cib.history.online)
-    running += [
-        AwaitedOperation(item.task, item.node, item.resource) for item in cib.history.pending if item.node in online
-    ]
-    return list(dict.fromkeys(running))

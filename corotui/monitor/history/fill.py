@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import sqlite3
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
 from typing import Final
 
 from corotui.cluster.events import Purpose
-from corotui.cluster.limits import bounded_lines
-from corotui.cluster.redaction import redact
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.monitor.event_kinds import EventSource
@@ -31,8 +26,8 @@ from corotui.monitor.history.store import (
     ring_of,
     unrecorded,
 )
+from corotui.monitor.journal_lines import parse_journal, seconds_ahead
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
-from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_of
 from corotui.ssh.shell import Shell
@@ -41,9 +36,6 @@ from corotui.stack.logs.recognize import grep_command
 LONGEST = 7 * 24 * 3600
 """How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""
 _MAX_LINES = 3_000  # the number of most recent lines that are read from each node
-_LINE = regex(
-    r"([0-9]{1,12}\.[0-9]{1,9}|[A-Z][a-z]{2} [0-9]{2} [0-9:]{8}\.[0-9]{6}) \S+ ([^:\[]+)[^:]*: +(.*)", re.ASCII
-)
 _FILTER = grep_command(REPLAYED_KINDS, ("corosync", "systemd"))
 
 # The node's clock may differ from this machine's, so the script takes an age instead of a time, and prints the clock.
@@ -71,38 +63,6 @@ async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[Log
         return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_complete else None
 
     return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}
-
-
-def seconds_ahead(output: str) -> float:
-    """Return how many seconds a node's clock is ahead, given the output of a `date +%s.%N` that has just run.
-
-    Some implementations of `date` do not support %N and print it literally.
-    """
-    clock = re.match(r"[0-9]{1,12}(\.[0-9]{1,9})?", output, re.ASCII)
-    return float(clock[0]) - time.time() if clock else 0.0
-
-
-def parse_journal(node: str, text: str, *, ahead: float) -> tuple[LoggedLine, ...]:
-    """Parse the output of journalctl in its `precise_form`. `ahead` is how many seconds the node's clock is ahead."""
-    lines = []
-    for match in filter(None, map(_LINE.fullmatch, bounded_lines(text))):
-        at = _unix_time(match[1], time.time() + ahead)
-        if at is not None:
-            lines.append(LoggedLine(at - ahead, node, redact(match[3]), match[2]))
-    return tuple(lines)
-
-
-def _unix_time(stamp: str, now: float) -> float | None:
-    """Parse a Unix time, or a time in UTC that has no year and is not later than a day after `now`."""
-    if stamp[0].isdecimal():
-        return float(stamp)
-    latest = datetime.fromtimestamp(now + 86400, UTC)
-    for year in (latest.year, latest.year - 1):
-        with suppress(ValueError):
-            moment = datetime.strptime(f"{year} {stamp} +0000", "%Y %b %d %H:%M:%S.%f %z")
-            if moment <= latest:
-                return moment.timestamp()
-    return None
 
 
 _MAX_ATTEMPTS: Final = 30

@@ -29,6 +29,7 @@ from corotui.monitor.history.store import (
     unrecorded,
 )
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.stability.model import RingPast
 
 LONGEST_PAUSE: Final = 3.0
 """Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
@@ -92,6 +93,7 @@ class _Recorder:
         self._failed = False
         self._is_compared = False  # whether the first state was compared with the last stored state
         self._ring: Ring | None = None
+        self._past: RingPast | None = None  # the last one that was written
         self._since = 0.0  # start of the current uninterrupted monitoring period
         self._seen_at = 0.0  # time of the last state
         self._kept_at = 0.0  # time of the last state that was written or queued
@@ -174,7 +176,10 @@ class _Recorder:
             events = unrecorded(events, recorded)
         if samples and not self._is_compared:
             events = [*self._changes_before(samples[0], watched.began), *events]
-        self._history.write(HistoryEntry(watched, tuple(samples), tuple(events)))
+        stability = self._ring.stability if self._ring is not None else None
+        past = stability.past if stability is not None and stability.past is not self._past else None
+        self._history.write(HistoryEntry(watched, tuple(samples), tuple(events), past))
+        self._past = past or self._past
         self._is_compared = self._is_compared or bool(samples)  # set after the write, because a failed write is retried
         self._history.prune(watched.ended)
         return True

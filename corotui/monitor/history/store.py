@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import asdict, replace
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Final, Self, TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
@@ -29,10 +29,14 @@ from corotui.monitor.event_kinds import FROM_LOGS, EventFields, EventKind, Event
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
+from corotui.monitor.history.past import TABLES as PAST_TABLES
+from corotui.monitor.history.past import PastTables
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.stability.model import Period, RingPast, RingReading
 
+_T = TypeVar("_T")
 _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
 """The fields of ExpectedRing that are needed to evaluate a stored state."""
 _NODE_METRICS = ("retransmits", "token_losses")
@@ -246,6 +250,7 @@ _TABLES = {
         ALTER TABLE event ADD COLUMN source TEXT;
         """,
     ),
+    "stability": PAST_TABLES,
 }
 _CLEANUP_INTERVAL = 60.0  # seconds between two rounds of thinning
 _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
@@ -261,6 +266,7 @@ class HistoryEntry:
     """The cluster states, oldest first."""
     events: tuple[RingEvent, ...] = ()
     """The events, oldest first."""
+    past: RingPast | None = None
 
 
 class HistoryReader:
@@ -271,6 +277,7 @@ class HistoryReader:
 
     def __init__(self, database: StateDatabase) -> None:
         self._database = database
+        self._past = PastTables(database)
 
     def __enter__(self) -> Self:
         return self
@@ -316,6 +323,15 @@ class HistoryReader:
             (since, until),
         )
         return tuple(Watched(*row) for row in rows)
+
+    def past(self, since: float, until: float, step: float) -> RingPast:
+        """Return what is stored about a period, with one reading for each `step` seconds."""
+        watched = tuple(Period(period.began, period.ended) for period in self.watched(since, until))
+        return replace(self._past.read(since, until, step), watched=watched)
+
+    def readings(self, period: Period) -> list[RingReading]:
+        """Return every reading of a short period, with the nodes' loads."""
+        return self._past.readings(period.since, period.until)
 
     def sample_at(self, at: float) -> RingSample | None:
         """Return the last sample at or before the given time, or None if all samples are newer."""
@@ -384,6 +400,10 @@ class RingHistory(HistoryReader):
                     "INSERT OR REPLACE INTO sample VALUES (?, ?, ?)",
                     (round(sample.at * 1000), sample.state_id, Packed(sample.figures)),
                 )
+            if entry.past is not None:
+                self._past.write(entry.past)
+        if entry.past is not None:
+            self._past.mark_written(entry.past)
 
     def fill_gap(self, gap: Gap, events: Iterable[RingEvent]) -> bool:
         """Replace the inferred events of a monitoring gap with `events`, which were reconstructed from the journals.
@@ -433,6 +453,7 @@ class RingHistory(HistoryReader):
             database.execute("BEGIN IMMEDIATE")
             for age, interval in LEVELS:
                 self._thin(age, interval * 1000, now)
+            self._past.prune(now)
             self._enforce_limits()
             if now >= self._next_orphans:
                 self._remove_unused_states()
@@ -470,13 +491,27 @@ class RingHistory(HistoryReader):
 
 def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
     """Return the events since `since`, oldest first; empty if the history is missing or unreadable."""
+    return _read_or(directory, lambda history: tuple(history.events(since, float("inf"))), ())
+
+
+def stored_past(directory: Directory, since: float, until: float, step: float) -> RingPast:
+    """Return what `HistoryReader.past` returns; empty if the history is missing or unreadable."""
+    return _read_or(directory, lambda history: history.past(since, until, step), RingPast())
+
+
+def stored_readings(directory: Directory, period: Period) -> list[RingReading]:
+    """Return what `HistoryReader.readings` returns; empty if the history is missing or unreadable."""
+    return _read_or(directory, lambda history: history.readings(period), [])
+
+
+def _read_or(directory: Directory, read: Callable[[HistoryReader], _T], default: _T) -> _T:
     if not history_path(directory).exists():
-        return ()
+        return default
     try:
         with read_history(directory) as history:
-            return tuple(history.events(since, float("inf")))
+            return read(history)
     except (CorotuiError, sqlite3.Error):
-        return ()  # `recording` reports what is wrong with the file
+        return default  # `recording` reports what is wrong with the file
 
 
 def replication_history(directory: Directory) -> tuple[RingEvent, ...]:
@@ -498,24 +533,6 @@ _MAX_SAMPLE_AGE: Final = 60.0
 """The maximum age in seconds of a sample that is used for a time step of the link metrics."""
 LinkMetrics = Mapping[tuple[int, str], Sequence[LinkView | None]]
 """Each link's state at the end of each time step, by link number and peer; None for unmonitored steps."""
-_SPAN: Final = 24 * 3600
-"""The length of a timeline, in seconds."""
-CELLS: Final = 288
-"""The number of cells in a timeline, one per 5 minutes. Narrow screens merge adjacent cells."""
-
-
-@dataclass(frozen=True, slots=True)
-class TimeLine:
-    """A 24-hour summary of events, divided into cells."""
-
-    began: float
-    """The start of the timeline, in Unix seconds."""
-    marks: tuple[Severity | None, ...]
-    """The highest event severity in each cell; OK if there were no events, None if the period was not monitored."""
-
-    def cell_of(self, at: float, cells: int) -> int:
-        """Return the index of the cell that contains `at` if the timeline is drawn with `cells` cells."""
-        return min(cells - 1, max(0, int((at - self.began) * cells / _SPAN)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -534,26 +551,17 @@ class PastRing:
     """The last events up to `at`, oldest first."""
 
 
-@dataclass(frozen=True, slots=True)
-class Moment:
-    """A past cluster state, with the timeline of events around that time."""
-
-    past: PastRing
-    line: TimeLine
-
-
-def load_moment(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
-    """Return the cluster state at a past time; None if the history lacks that time or the requested event.
-
-    `changes` selects the time: -1 for the last event before `at`, 1 for the next event after it, 0 for `at` itself.
-    Raises the errors of `read_history`.
-    """
+def load_past_ring(directory: Directory, at: float, now: float) -> PastRing | None:
+    """Return the cluster state at a past time; None if the history lacks it. Raises the errors of `read_history`."""
     if not history_path(directory).exists():
         return None
     with read_history(directory) as history:
-        moment = history.next_change(at, back=changes < 0) if changes else at
-        past = None if moment is None else past_ring(history, moment, now)
-        return Moment(past, time_line(history, past.at, now)) if past else None
+        return past_ring(history, at, now)
+
+
+def adjacent_event(directory: Directory, at: float, *, back: bool) -> float | None:
+    """Return the time of the next or the previous stored event, or None."""
+    return _read_or(directory, lambda history: history.next_change(at, back=back), None)
 
 
 def load_link_metrics(directory: Directory, node: str, since: float, until: float) -> LinkMetrics:
@@ -581,23 +589,3 @@ def past_ring(history: HistoryReader, at: float, now: float) -> PastRing | None:
     around = (gap for gap in gaps(history.watched(at, at), 0, now) if gap.began < at)
     containing_gap = next((gap for gap in around if gap.ended is None or at < gap.ended), None)
     return PastRing(at, sample.at, ring_of(sample), containing_gap, history.last_events(at, _EVENTS))
-
-
-def time_line(history: HistoryReader, at: float, now: float) -> TimeLine:
-    """Return the timeline of the last 24 hours if they include `at`, or else of the 24 hours around `at`."""
-    began = now - _SPAN if at > now - _SPAN else at - _SPAN / 2
-    step = _SPAN / CELLS
-    watched = history.watched(began, began + _SPAN)
-    all_gaps = list(gaps(watched, 0, now))
-    first = watched[0].began if watched else now
-    by_severity = sorted(history.events(began, began + _SPAN), key=lambda event: -event.severity.rank)
-    highest = {int((event.at - began) / step): event.severity for event in by_severity}
-
-    def mark(cell: int) -> Severity | None:
-        middle = began + (cell + 0.5) * step
-        if cell in highest:
-            return highest[cell]
-        is_unmonitored = middle < first or any(gap.began < middle < (gap.ended or now) for gap in all_gaps)
-        return None if is_unmonitored else Severity.OK
-
-    return TimeLine(began, tuple(mark(cell) for cell in range(CELLS)))

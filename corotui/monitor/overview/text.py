@@ -7,6 +7,7 @@ from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.model import Trouble, make_overview
 from corotui.monitor.overview.nodes import NodeCondition
+from corotui.monitor.stability.text import describe_instability
 
 MAX_TROUBLES = 3
 _NAMES_IN_HEADLINE = 2
@@ -75,9 +76,14 @@ def describe_health(ring: Ring) -> str:
     if not health.problems:
         return state
     troubles = make_overview(ring).troubles
-    if all(trouble.kind is HealthKind.NO_SSH for trouble in troubles):
+    others = [trouble for trouble in troubles if trouble.kind is not HealthKind.UNSTABLE]
+    reasons = [describe_trouble(trouble) for trouble in others[:MAX_TROUBLES]]
+    if ring.stability is not None and health.has(HealthKind.UNSTABLE):
+        reasons.append(describe_instability(ring.stability))
+        state = "unstable" if health.state is HealthState.HEALTHY else f"{state} and unstable"
+    elif all(trouble.kind is HealthKind.NO_SSH for trouble in troubles):
         state = _STATES[HealthState.UNKNOWN]
-    return f"{state} ({'; '.join(map(describe_trouble, troubles[:MAX_TROUBLES]))})"
+    return f"{state} ({'; '.join(reasons)})"
 
 
 def voting_view(ring: Ring) -> NodeView | None:

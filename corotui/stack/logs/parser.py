@@ -12,7 +12,7 @@ Besides the fields of `LogEvent`, a pattern may have these groups:
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, Final
@@ -82,6 +82,14 @@ def parse_event(line: LogLine, patterns: Mapping[str, tuple[EventPattern, ...]] 
 def parse_events(lines: Iterable[LogLine]) -> list[LogEvent]:
     """Return the events among the lines, in the same order."""
     return [event for event in map(parse_event, lines) if event is not None]
+
+
+def phrases_of(kinds: Collection[LogKind], programs: Iterable[str] = PATTERNS) -> list[str]:
+    """Return literal phrases, of which each message of these kinds and programs contains at least one."""
+    phrases: set[str] = set()
+    for program in programs:
+        phrases.update(row.phrase for row in PATTERNS[program] if row.kind in kinds and row.phrase)
+    return sorted(phrases)
 
 
 def can_log_events(program: str) -> bool:

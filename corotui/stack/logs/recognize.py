@@ -8,9 +8,9 @@ from functools import lru_cache
 from corotui.cluster.commands import command
 from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.messages import DIAGNOSTIC_PATTERNS, PATTERNS
+from corotui.stack.logs.messages import DIAGNOSTIC_PATTERNS
 from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.parser import parse_event
+from corotui.stack.logs.parser import parse_event, phrases_of
 
 _UNTAGGED_PROGRAMS = ("corosync", "pacemakerd", "sbd", "corosync-qdevice", "kernel")
 """The programs that are tried for a message without a syslog tag."""
@@ -44,14 +44,6 @@ def message_event(program: str, text: str) -> LogEvent | None:
 def diagnostic_event(program: str, text: str) -> LogEvent | None:
     """Return what a message means according to `DIAGNOSTIC_PATTERNS`."""
     return parse_event(LogLine(0.0, "", program, text), DIAGNOSTIC_PATTERNS)
-
-
-def phrases_of(kinds: Collection[LogKind], programs: Iterable[str] = PATTERNS) -> list[str]:
-    """Return literal phrases, of which each message of these kinds and programs contains at least one."""
-    phrases: set[str] = set()
-    for program in programs:
-        phrases.update(row.phrase for row in PATTERNS[program] if row.kind in kinds and row.phrase)
-    return sorted(phrases)
 
 
 def grep_command(kinds: Collection[LogKind], programs: Iterable[str]) -> str:

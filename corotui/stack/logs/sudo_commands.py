@@ -36,6 +36,15 @@ def shown_command(command: str) -> str:
     is_query = any(map(_READ_ONLY_ARGUMENT.fullmatch, arguments[:4])) and program not in ("sh", "bash")
     if is_query or _READ_ONLY_PROGRAM.fullmatch(program) or _STATUS_QUERY.fullmatch(" ".join((program, *arguments))):
         return ""
+    return without_secrets(command)
+
+
+def without_secrets(command: str) -> str:
+    """Return a command line with "…" in place of the words that could be secrets."""
+    path, *arguments = command.split() or [""]
+    program = path.rpartition("/")[2]
+    if "=" in path:  # a variable before the program
+        return f"{path.partition('=')[0]}=… {without_secrets(' '.join(arguments[:50]))}".strip()
     if _PLAIN_PROGRAM.fullmatch(program):
         words = arguments
     elif _CLUSTER_TOOL.fullmatch(program):

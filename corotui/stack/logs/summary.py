@@ -19,8 +19,8 @@ from corotui.stack.logs.conditions import RESTART_KINDS, ConditionTracker, Logge
 from corotui.stack.logs.formats import MAX_LINE, boot_marker, parse_journal_header
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.known_lines import KnownLine, look_up_line
+from corotui.stack.logs.parser import phrases_of
 from corotui.stack.logs.phrase_search import PhraseSearch, shape_of, shaped_lines
-from corotui.stack.logs.recognize import phrases_of
 from corotui.stack.logs.sequence import SEQUENCE_KEYS, Occurrence, SequenceJudge
 from corotui.stack.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 from corotui.stack.messages.explain import message_for

@@ -39,7 +39,7 @@ limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
 
 _MAX_LINE = 1000  # characters
 _ACTION = regex(
-    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\(.*?\)(?: +due to (.*?))?( +\(?blocked\)?)?"
+    r"(Start|Promote|Recover|Restart|Move|Stop|Demote) +(\S+) +\((.*?)\)(?: +due to (.*?))?( +\(?blocked\)?)?"
 )
 _FENCING = regex(r"Fence \((?!on\))\w+\) (\S+) (?:\(resource: \S+\) )?'(.*)'")
 _SCORE = regex(r"(?:pcmk__primitive_assign|pcmk__native_\w+|native_color): (\S+) \w+ score on (\S+): (\S+)")
@@ -67,7 +67,8 @@ def parse_scheduler(report: str, verification: str) -> SchedulerOutput:
     promotion: dict[str, dict[str, int]] = {}
     for line in (text.strip(" *") for text in _lines(report)):
         if match := _ACTION.fullmatch(line):
-            actions.append(PlannedAction(match[1].lower(), resource_id(match[2]), match[3] or "", bool(match[4])))
+            node = match[3].strip().rpartition(" ")[2]
+            actions.append(PlannedAction(match[1].lower(), resource_id(match[2]), match[4] or "", bool(match[5]), node))
         elif match := _FENCING.fullmatch(line):
             fence_reasons[match[1]] = match[2]
         elif match := _SCORE.fullmatch(line):

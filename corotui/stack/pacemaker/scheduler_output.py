@@ -18,6 +18,8 @@ class PlannedAction:
     resource: str
     reason: str = ""
     is_blocked: bool = False
+    node: str = field(default="", compare=False)
+    """The node on which the resource is afterwards. Empty in older reports."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -144,7 +144,7 @@ def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, dea
         return None
     survivor = next(node for node in context.nodes if node.is_running and (not state or node.name == state.asked))
     names = tuple(_pacemaker_name(context, view, name) for name in dead)
-    commands = []
+    commands: list[str] = []
     risks = [STILL_RUNNING_RISK]
     if view is not None:
         unclean = [node.name for node in view.state.members if node.unclean]

@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency, format_list
 from corotui.cluster.text import parse_int
+from corotui.diagnosis.review.checks.margin import margin_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import detection_seconds
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import unchecked_findings
+from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind
 from corotui.setup.network.shared_interfaces import shared_interface_findings
 from corotui.stack.pacemaker.services import ServiceState
 
@@ -20,6 +22,7 @@ _DLM_LATENCY_MS = 2.0
 """The highest latency at which Red Hat supports DLM and GFS2 (Red Hat article 3163171)."""
 _NOT_WORKING = (ServiceState.DOWN, ServiceState.UNKNOWN)
 _MAX_TOKEN_MS = 300_000
+_LATENCY_MEMORY = 3 * 3600.0  # seconds; knet averages over 2,048 pings
 
 
 def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
@@ -29,6 +32,7 @@ def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     yield from _forced_quorum(evidence)
     yield from _quorum_device(evidence)
     yield from _token(evidence)
+    yield from margin_findings(evidence)
     yield from shared_interface_findings(evidence.facts, evidence.addresses)
     yield from _latency(evidence)
     yield from _boot(evidence)
@@ -133,14 +137,27 @@ def _token(evidence: ReviewEvidence) -> Iterator[Finding]:
 def _latency(evidence: ReviewEvidence) -> Iterator[Finding]:
     limit = _DLM_LATENCY_MS if evidence.stack.uses_dlm else _LAN_LATENCY_MS
     source = "Red Hat supports DLM up to" if evidence.stack.uses_dlm else "Proxmox VE recommends less than"
+    has_stalled = _has_stalled(evidence)
     for link in evidence.ring.links:
         if link.latency is not None and link.latency / 1000 > limit:
+            why = f"Every cluster message waits for the token to pass all nodes. {source} {limit:g} ms."
+            if has_stalled:
+                why = "That average includes a recent interruption of a node. Measure the link with ping."
             yield Finding(
-                Severity.WARNING,
+                Severity.INFO if has_stalled else Severity.WARNING,
                 "link-latency",
-                f"Link {link.link} has an average round-trip time of {format_latency(link.latency / 1000)}.",
-                why=f"Every cluster message waits for the token to pass all nodes. {source} {limit:g} ms.",
+                f"knet's average round-trip time on link {link.link} is {format_latency(link.latency / 1000)}.",
+                why=why,
             )
+
+
+def _has_stalled(evidence: ReviewEvidence) -> bool:
+    """A pong that waited for a paused node counts as latency, and fades from the average only over hours."""
+    stability = evidence.ring.stability
+    if stability is None:
+        return False
+    recent = [item for item in stability.past.disturbances if item.at >= stability.until - _LATENCY_MEMORY]
+    return any(item.kind is DisturbanceKind.PAUSE or item.cause is DisturbanceCause.PAUSE_OR_NETWORK for item in recent)
 
 
 def _boot(evidence: ReviewEvidence) -> Iterator[Finding]:

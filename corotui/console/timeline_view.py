@@ -1,0 +1,162 @@
+"""The timeline of a pane: its span, its cursor, and what is loaded for them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from functools import partial
+from typing import Final
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_clock
+from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark
+from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
+from corotui.console.session import Session
+from corotui.errors import CorotuiError, is_known_error
+from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.history.past import merged_past
+from corotui.monitor.history.store import stored_past
+from corotui.monitor.model import Ring
+from corotui.monitor.stability.model import WEEK, Disturbance, DisturbanceCause, DisturbanceKind, Period, RingPast
+from corotui.monitor.stability.observation import describe_observation
+from corotui.monitor.stability.text import describe_disturbance
+from corotui.monitor.stability.timeline import Axis, Timeline, make_axis, make_timeline
+
+SPANS: Final = {"hour": 3600.0, "day": 86400.0, "week": WEEK}
+_RELOAD = 600.0  # seconds; in between, monitoring has all that the history adds
+_MAX_NODES = 3  # whose activity is read for one moment
+_FAILED_ACTION = 30.0  # seconds before a failed action that are examined
+_USUAL_TIMEOUT = 3.0
+_NOTHING = RingPast()
+
+
+class TimelineView:
+    """Shows the live past of the cluster together with that in the history."""
+
+    def __init__(self, console: Session) -> None:
+        self._console = console
+        self._spans = deque(SPANS)
+        self.cursor: float | None = None
+        """The selected moment, or None for the present."""
+        self._stored = _NOTHING
+        self._loaded: tuple[float, Axis] | None = None
+        self._merged: tuple[RingPast, RingPast, RingPast] = (_NOTHING, _NOTHING, _NOTHING)
+        self._built: tuple[RingPast, Timeline] | None = None
+        self._activity: list[str] = []
+
+    @property
+    def span(self) -> str:
+        """A key of `SPANS`."""
+        return self._spans[0]
+
+    @property
+    def next_span(self) -> str:
+        return self._spans[1]
+
+    def change_span(self) -> None:
+        self._spans.rotate(-1)
+
+    @property
+    def past(self) -> RingPast:
+        """All that is known about the period that was loaded last."""
+        ring = self._console.state.ring
+        live = ring.stability.past if ring is not None and ring.stability is not None else _NOTHING
+        if self._merged[0] is not self._stored or self._merged[1] is not live:
+            self._merged = (self._stored, live, merged_past(self._stored, live))
+        return self._merged[2]
+
+    def render(self, ring: Ring, context: RenderContext, height: int) -> list[Row]:
+        """Return the timeline in `height` rows. Below it is the selected moment, or else the legend."""
+        span = SPANS[self.span]
+        is_old = self.cursor is not None and self.cursor < context.now - 0.98 * span
+        until = self.cursor + span / 2 if self.cursor is not None and is_old else context.now
+        axis = make_axis(until, span, timeline_cells(context.width))
+        self._load(axis, context.now)
+        past = self.past
+        if self._built is None or self._built[0] is not past or self._built[1].axis != axis:
+            nodes = [view.name for view in ring.nodes]
+            self._built = past, make_timeline(past, nodes, (link.link for link in ring.links), axis, context.now)
+        below = [render_legend()] if self.cursor is None else self._render_moment(self.cursor, context)
+        below = below[: max(1, height // 4)]
+        room = height - len(below) - (self.cursor is not None)
+        return [*render_timeline(self._built[1], room, context.now, self.cursor), *below]
+
+    def _load(self, axis: Axis, now: float) -> None:
+        if self._loaded is not None:
+            loaded_at, loaded = self._loaded
+            is_same_period = loaded.step == axis.step and 0 <= axis.since - loaded.since <= max(_RELOAD, axis.step)
+            if is_same_period and now - loaded_at < _RELOAD:
+                return
+        self._loaded = now, axis
+        name = f"timeline-{id(self)}"
+        self._console.background.cancel_watch(name)
+        self._console.background.start_watch(name, partial(self._read_history, axis))
+
+    async def _read_history(self, axis: Axis) -> None:
+        directory = self._console.workflow.directory
+        self._stored = await asyncio.to_thread(stored_past, directory, axis.since, axis.until, axis.step)
+        self._console.request_frame()
+
+    # The cursor
+
+    def adjacent(self, at: float, *, back: bool) -> float | None:
+        """Return the next or the previous moment that the monitor or the loaded history knows."""
+        times = [item.at for item in self.past.disturbances]
+        times += [event.at for event in self._console.state.ring_events]
+        if back:
+            return max((time for time in times if time < at), default=None)
+        return min((time for time in times if time > at), default=None)
+
+    def select(self, at: float | None) -> None:
+        """Move the cursor, and read what the machines were doing at that moment."""
+        self.cursor = at
+        self._activity = []
+        self._console.background.cancel_watch("activity")
+        if at is not None and (stall := self._stall(at)):
+            self._activity = ["Reading what the machine was doing."]
+            self._console.background.start_watch("activity", partial(self._read_activity, *stall))
+
+    def _selected(self, at: float) -> list[Disturbance]:
+        return [item for item in self.past.disturbances if item.at == at]
+
+    def _stall(self, at: float) -> tuple[tuple[str, ...], Period, bool] | None:
+        """Return the nodes and the period to examine, and whether a gap in a journal would mean something."""
+        names = self._console.state.node_names
+        timeout = self.past.timeout or _USUAL_TIMEOUT
+        for item in self._selected(at):
+            nodes = tuple(node for node in item.nodes or names if node in names)[:_MAX_NODES]
+            if item.kind is DisturbanceKind.PAUSE:
+                return nodes, Period(at, at + (item.seconds or 0.0)), True
+            if item.kind in (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE):
+                may_be_frozen = item.node is not None and item.cause is not DisturbanceCause.NETWORK
+                return nodes, Period(at - timeout, at), may_be_frozen
+        for event in self._console.state.ring_events:
+            if event.at == at and event.kind is EventKind.RESOURCE_FAILED and event.node in names:
+                return (str(event.node),), Period(at - _FAILED_ACTION, at), False
+        return None
+
+    async def _read_activity(self, nodes: tuple[str, ...], stall: Period, has_gap: bool) -> None:
+        try:
+            found = await self._console.workflow.incidents.activity(nodes, stall, has_gap=has_gap)
+            self._activity = list(map(describe_observation, found)) or ["The journal shows no job that was running."]
+        except (CorotuiError, ExceptionGroup) as error:
+            if not is_known_error(error):
+                raise
+            self._activity = ["The journal could not be read."]
+        self._console.request_frame()
+
+    def _render_moment(self, at: float, context: RenderContext) -> list[Row]:
+        described = [
+            (Severity.INFO if item.is_planned else Severity.WARNING, describe_disturbance(item))
+            for item in self._selected(at)
+        ]
+        described += [(event.severity, event.wording) for event in self._console.state.ring_events if event.at == at]
+        rows = []
+        for severity, wording in described:
+            first = StyledLine(faint(f"{format_clock(at)} "), mark(severity))
+            rows += context.text(": ".join(filter(None, (wording.text, wording.detail))), first=first, style="strong")
+        return rows
+
+    def render_activity(self, context: RenderContext) -> list[Row]:
+        """Return what the machines were doing at the cursor."""
+        return context.text(*self._activity, indent=2)

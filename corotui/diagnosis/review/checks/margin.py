@@ -1,0 +1,102 @@
+"""Proposes a longer token timeout if short interruptions have cost the token, or nearly so."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from math import ceil
+
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_datetime, format_duration
+from corotui.cluster.text import parse_int
+from corotui.diagnosis.review.checks.sbd import sbd_findings
+from corotui.diagnosis.review.evidence import ReviewEvidence
+from corotui.diagnosis.review.fencing import detection_seconds
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, TokenTimers
+from corotui.monitor.stability.text import describe_disturbance, format_timer
+
+_LONGEST_TOKEN = 30.0
+"""Seconds. No vendor's guide goes beyond Azure's value, so a longer interruption needs another cure."""
+_LONGEST_INTERRUPTION = 20.0
+_PROXMOX_WATCHDOG = 60
+_MAX_EVIDENCE = 5
+
+
+def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
+    """`token-margin-thin`: the last week had interruptions that a longer timeout would have absorbed."""
+    stability = evidence.ring.stability
+    if stability is None or not stability.timers.timeout or not stability.timers.tolerated_pause:
+        return
+    timeout = stability.timers.timeout
+    tolerated = stability.timers.tolerated_pause
+    lengths = {item: _interruption(item, stability.timers) for item in stability.past.disturbances}
+    near = [item for item, seconds in lengths.items() if tolerated <= seconds <= _LONGEST_INTERRUPTION]
+    if not near:
+        return
+    longest = max(lengths[item] for item in near)
+    # The tolerated pause is a fixed share of the timeout.
+    wanted = min(_LONGEST_TOKEN, max(1.5 * timeout, longest * timeout / tolerated))
+    remedies = (_raise_token(evidence, timeout, wanted, tolerated),) if wanted > timeout else ()
+    yield Finding(
+        Severity.WARNING,
+        "token-margin-thin",
+        f"The ring was interrupted for up to about {format_duration(longest)} in the last week, but the token timeout "
+        f"of {format_timer(timeout)} tolerates only {format_duration(tolerated)}.",
+        why="A longer interruption can get a node fenced. `corotui why` shows what the nodes were doing.",
+        evidence=_evidence(near[-_MAX_EVIDENCE:]),
+        remedies=remedies,
+    )
+
+
+def _interruption(item: Disturbance, timers: TokenTimers) -> float:
+    """Return for how long a node or the network was probably interrupted, or 0 if no timeout would have helped."""
+    assert timers.timeout is not None
+    assert timers.tolerated_pause is not None
+    if item.is_planned or item.seconds is None or item.cause in (DisturbanceCause.NO_RESPONSE, DisturbanceCause.PAUSE):
+        return 0.0
+    if item.kind is DisturbanceKind.PAUSE:
+        return item.seconds
+    # The wait of a node that has left ends with the consensus timeout, however long the interruption was.
+    if item.kind in (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE) and item.seconds < 2 * timers.timeout:
+        return max(timers.tolerated_pause, item.seconds - timers.timeout / 2)
+    return 0.0
+
+
+def _evidence(items: Sequence[Disturbance]) -> tuple[Evidence, ...]:
+    found = []
+    for item in items:
+        wording = describe_disturbance(item)
+        text = ", ".join(filter(None, (wording.text, wording.detail)))
+        found.append(Evidence(f"{format_datetime(item.at)} {text}", item.node, "journal"))
+    return tuple(found)
+
+
+def _raise_token(evidence: ReviewEvidence, timeout: float, wanted: float, tolerated: float) -> Remedy:
+    settings = evidence.views[0].settings
+    # corosync adds token_coefficient for each node beyond the second.
+    coefficient = parse_int(settings.get("totem.token_coefficient", "650")) or 0
+    added = coefficient * max(0, len(evidence.settings.node_ids) - 2)
+    token = ceil((wanted * 1000 - added) / 1000) * 1000
+    effective = token + added
+    consensus = effective * 12 // 10  # the default
+    after = replace(evidence, settings=replace(evidence.settings, failure_ms=effective + consensus))
+    sentences = [
+        f"Run `corotui conf set corosync.conf totem.token {token}` in the cluster directory, then `corotui apply`.",
+        f"The ring then tolerates {format_duration(tolerated * effective / 1000 / timeout)}.",
+        f"A failover then begins after {detection_seconds(after)} s instead of {detection_seconds(evidence)} s.",
+    ]
+    if "totem.consensus" in settings:
+        sentences.append(f"Also set totem.consensus to {consensus}.")
+    if evidence.ring.is_proxmox and detection_seconds(after) >= _PROXMOX_WATCHDOG * 3 // 4:
+        sentences.append(f"Do not do this with Proxmox HA, whose watchdog resets a node after {_PROXMOX_WATCHDOG} s.")
+    sentences += _sbd_changes(evidence, after)
+    return Remedy(f"raise totem.token to {token} ms", manual=" ".join(sentences))
+
+
+def _sbd_changes(before: ReviewEvidence, after: ReviewEvidence) -> Iterator[str]:
+    """Yield what the checks of SBD would report with the new timeout."""
+    known = {finding.what for finding in sbd_findings(before)}
+    for finding in sbd_findings(after):
+        if finding.what not in known:
+            yield f"With that timeout: {finding.what}"
+            yield from (remedy.manual for remedy in finding.remedies if remedy.manual)

@@ -1,0 +1,214 @@
+"""Turns the log events of all nodes into disturbances, so that each appears once. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+
+from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind
+from corotui.monitor.stability.suspects import departed_nodes, paused_nodes, with_suspects
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+
+_SLACK = 1.0  # seconds by which the nodes' clocks and timers differ
+_SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs again
+_BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
+_TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
+_TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
+_TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
+
+
+def find_disturbances(lines: RingLines) -> tuple[Disturbance, ...]:
+    """Return the disturbances, oldest first."""
+    losses = [_loss(lines, group) for group in _loss_groups(lines)]
+    absences = list(_absences(lines, losses))
+    found = [*losses, *_late_tokens(lines, losses), *_pauses(lines), *_link_failures(lines, losses, absences)]
+    found += _bursts(lines)
+    marked = [replace(item, is_planned=True) if _is_planned(lines, item) else item for item in found]
+    return tuple(sorted((*marked, *absences), key=lambda item: item.at))
+
+
+def _simultaneous(events: Iterable[LogEvent], seconds: float) -> Iterator[list[LogEvent]]:
+    """Yield the groups of events that are within some seconds of their first. No node logs an event twice."""
+    group: list[LogEvent] = []
+    seen: set[object] = set()
+    for event in events:
+        key = (event.node, event.node_id, event.link)
+        if group and (event.at - group[0].at > seconds or key in seen):
+            yield group
+            group = []
+            seen = set()
+        group.append(event)
+        seen.add(key)
+    if group:
+        yield group
+
+
+# Tokens
+
+
+def _loss_groups(lines: RingLines) -> list[list[LogEvent]]:
+    groups: list[list[LogEvent]] = []
+    for event in lines.find(LogKind.TOKEN_LOST):
+        for group in reversed(groups[-5:]):
+            if all(other.node != event.node for other in group) and _is_same_loss(lines, group[0], event):
+                group.append(event)
+                break
+        else:
+            groups.append([event])
+    return groups
+
+
+def _is_same_loss(lines: RingLines, first: LogEvent, other: LogEvent) -> bool:
+    """A membership loses its token at most once. Its ID is more reliable than the clocks, but may not be logged."""
+    lost = [lines.before(LogKind.MEMBERSHIP, event) for event in (first, other)]
+    formed = [lines.after(LogKind.MEMBERSHIP, event) for event in (first, other)]
+    if lost[0] and lost[1] and lost[0].ring:
+        return lost[0].ring == lost[1].ring and other.at - first.at < _SAME_RING
+    if formed[0] and formed[1] and formed[0].ring and formed[0].ring == formed[1].ring:
+        return True
+    pauses = lines.find(LogKind.PAUSE, other.at - _SLACK, other.at + _SLACK, other.node)
+    paused_at = min((pause.at - (pause.seconds or 0.0) for pause in pauses), default=other.at)
+    return paused_at - first.at < lines.timeout
+
+
+def _loss(lines: RingLines, group: Sequence[LogEvent]) -> Disturbance:
+    first = group[0]
+    since = first.at - (first.seconds or lines.timeout)
+    formed = lines.after(LogKind.MEMBERSHIP, first)
+    if formed is not None and any(lines.name(node_id) == first.node for node_id in formed.joined):
+        formed = None  # this membership is from the next start of corosync
+    loss = Disturbance(DisturbanceKind.TOKEN_LOST, first.at, None if formed is None else round(formed.at - since, 2))
+    until = first.at + _SLACK if formed is None else formed.at
+    memberships = lines.find(LogKind.MEMBERSHIP, first.at, until + _SLACK)
+    failures = lines.find(LogKind.LINK_DOWN, since - _SLACK / 2, min(until, first.at + lines.timeout))
+    return with_suspects(lines, loss, since, failures, departed_nodes(lines, memberships))
+
+
+def _is_during_loss(lines: RingLines, at: float, losses: Sequence[Disturbance]) -> bool:
+    for loss in losses:
+        since = loss.at - lines.timeout
+        if since - _SLACK <= at <= since + (loss.seconds or 3 * lines.timeout) + _SLACK / 2:
+            return True
+    return False
+
+
+def _late_tokens(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
+    """corosync logs a wait when it reaches the threshold, so the real wait was longer."""
+    warnings = [event for event in lines.find(LogKind.TOKEN_LATE) if not _is_during_loss(lines, event.at, losses)]
+    waits: list[list[LogEvent]] = []
+    for event in warnings:
+        if waits and event.at - (event.seconds or 0.0) < waits[-1][0].at:
+            waits[-1].append(event)
+        else:
+            waits.append([event])
+    for wait in waits:
+        since = wait[0].at - (wait[0].seconds or 0.0)
+        late = Disturbance(DisturbanceKind.TOKEN_LATE, wait[0].at, max(event.seconds or 0.0 for event in wait))
+        yield with_suspects(lines, late, since, lines.find(LogKind.LINK_DOWN, since, wait[-1].at + _SLACK))
+
+
+def _pauses(lines: RingLines) -> Iterator[Disturbance]:
+    """corosync 2 logs a pause in two messages."""
+    ended: dict[str, float] = {}
+    for event in lines.find(LogKind.PAUSE):
+        if event.at - ended.get(event.node, -inf) > _SLACK:
+            seconds = round(event.seconds or 0.0, 2)
+            yield Disturbance(DisturbanceKind.PAUSE, event.at - seconds, seconds, (event.node,))
+        ended[event.node] = event.at
+
+
+def _bursts(lines: RingLines) -> Iterator[Disturbance]:
+    """All nodes log the retransmit list that passes them, so the logs do not show who has missed the messages."""
+    times = [event.at for event in lines.find(LogKind.RETRANSMIT)]
+    began = 0
+    for position, at in enumerate(times, 1):
+        if position == len(times) or times[position] - at > _BURST_GAP:
+            yield Disturbance(DisturbanceKind.RETRANSMITS, times[began], round(at - times[began], 2))
+            began = position
+
+
+# Members and links
+
+
+def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
+    departures = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
+    for group in _simultaneous(departures, 2 * _SLACK):
+        at = group[0].at
+        is_orderly = not _is_during_loss(lines, at, losses)
+        for node in departed_nodes(lines, group):
+            joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
+            seconds = next((round(event.at - at, 2) for event in joins), None)
+            is_planned = is_orderly or _is_tested(lines, at, (node,))
+            yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
+
+
+def _rejoins(lines: RingLines, membership: LogEvent, node: str) -> bool:
+    return membership.node != node and node in map(lines.name, membership.joined)
+
+
+def _link_failures(
+    lines: RingLines, losses: Sequence[Disturbance], absences: Sequence[Disturbance]
+) -> Iterator[Disturbance]:
+    """Yield the failures that are not the effect of a pause, a lost node or a stop."""
+    failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
+    for group in _simultaneous(failures, lines.timeout / 2 + _SLACK):
+        at = group[0].at
+        if paused_nodes(lines, at - lines.timeout / 2, at):
+            continue
+        ends = [_recovery(lines, event) for event in group]
+        seconds = None if inf in ends else round(max(ends) - at, 2)
+        failure = with_suspects(lines, Disturbance(DisturbanceKind.LINK_FAILURE, at, seconds), at, group)
+        if failure.cause is DisturbanceCause.NETWORK or not _is_during_loss(lines, at, losses):
+            yield failure
+
+
+def _recovery(lines: RingLines, failure: LogEvent) -> float:
+    """Return when the path came back. A node that has restarted since does not log that, but its peer does."""
+    path = lines.path(failure)
+    own = (
+        event.at for event in lines.find(LogKind.LINK_UP, failure.at, node=failure.node) if lines.path(event) == path
+    )
+    return next(own, None) or (inf if path in lines.setup.down else failure.at)
+
+
+def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[Disturbance]) -> bool:
+    ends = lines.path(failure)[1:]
+    for absence in absences:
+        # A lost node's links go down before the token and the consensus time out.
+        since = absence.at - 3 * lines.timeout
+        if absence.node in ends and since <= failure.at <= absence.at + (absence.seconds or inf) + _SLACK:
+            return True
+    stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - lines.timeout - _SLACK, failure.at + _SLACK)
+    return any(stop.node in ends for stop in stops)
+
+
+# Planned work
+
+
+def _is_planned(lines: RingLines, item: Disturbance) -> bool:
+    if item.kind is DisturbanceKind.PAUSE or item.cause is DisturbanceCause.PAUSE:
+        return False
+    since = item.at - lines.timeout - 2 * _SLACK
+    for stop in lines.find(LogKind.COROSYNC_STOPPING, since, item.at):
+        if not item.nodes or stop.node in item.nodes:
+            return True
+    if lines.find(LogKind.CONFIG_RELOAD, since, item.at):
+        return True
+    tests = lines.find(LogKind.FAILOVER_TEST, since - _TEST_LINK, item.at)
+    if item.kind is not DisturbanceKind.TOKEN_LOST and any(test.action == "link" for test in tests):
+        return True
+    return _is_tested(lines, item.at, item.nodes)
+
+
+def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
+    """True shortly after a failover test has announced a fault. Pacemaker's name for a node may have a domain."""
+    short_names = {node.partition(".")[0] for node in nodes}
+    known = {name.partition(".")[0] for name in lines.setup.names.values()}
+    for test in lines.find(LogKind.FAILOVER_TEST, at - 3 * lines.timeout - _TEST_FAULT, at):
+        target = test.target.partition(".")[0]
+        if test.action in _TESTS_OF_NODES and (not nodes or target in short_names or target not in known):
+            return True
+    return False

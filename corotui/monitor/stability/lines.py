@@ -1,0 +1,95 @@
+"""The log events of all nodes on one clock, with what is known about the ring's configuration. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field
+from math import inf
+from operator import attrgetter
+
+from corotui.classes import dataclass
+from corotui.cluster.text import parse_int
+from corotui.monitor.links import link_states, running_timer
+from corotui.monitor.model import LinkEnds, NodeView, Ring
+from corotui.monitor.stability.model import TokenTimers
+from corotui.monitor.stability.ring_log import NodeLog
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+
+_USUAL_TIMEOUT = 3.0  # seconds; the default since corosync 3.1
+_AT = attrgetter("at")
+
+
+@dataclass(frozen=True, slots=True)
+class RingSetup:
+    """What the running daemons report."""
+
+    names: Mapping[int, str]
+    timers: TokenTimers = field(default_factory=TokenTimers)
+    links: frozenset[int] = frozenset({0})
+    down: frozenset[LinkEnds] = frozenset()
+    """The paths that are down now."""
+
+
+def ring_setup(ring: Ring) -> RingSetup:
+    """Return the node names, the timers and the links of a cluster state."""
+    names = dict(ring.expected.names) if ring.expected else {}
+    names |= {view.node_id: view.name for view in ring.nodes if view.node_id is not None}
+    timers = max(map(token_timers, ring.nodes), key=lambda item: item.timeout or 0.0, default=TokenTimers())
+    links = frozenset(link.link for view in ring.nodes for link in view.links)
+    down = frozenset(ends for ends, is_up in link_states(ring.nodes).items() if not is_up)
+    return RingSetup(names, timers, links or frozenset({0}), down)
+
+
+def token_timers(view: NodeView) -> TokenTimers:
+    """Return the timers of a node's running configuration."""
+    timeout = running_timer(view, "token")
+    if not timeout:
+        return TokenTimers()
+    percent = parse_int(view.settings.get("runtime.config.totem.token_warning"))
+    tolerated = timeout - running_timer(view, "hold")  # an idle ring holds the token for that long
+    # knet takes a link down if a pong is overdue, and then needs two pongs. The token times out meanwhile.
+    if view.configured_peers and (ping_timeout := running_timer(view, "interface.0.knet_ping_timeout")):
+        tolerated = min(tolerated, ping_timeout - running_timer(view, "interface.0.knet_ping_interval"))
+    return TokenTimers(timeout, timeout * percent / 100 if percent else None, round(max(tolerated, 0.0), 3))
+
+
+class RingLines:
+    """Finds events by kind, time and node."""
+
+    def __init__(self, logs: Iterable[NodeLog], setup: RingSetup) -> None:
+        self.setup = setup
+        self.timeout = setup.timers.timeout or _USUAL_TIMEOUT
+        self._events: dict[tuple[LogKind | None, str], list[LogEvent]] = defaultdict(list)
+        for event in sorted((event for log in logs for event in log.events), key=_AT):
+            for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
+                self._events[key].append(event)
+
+    def find(self, kind: LogKind | None, since: float = -inf, until: float = inf, node: str = "") -> Sequence[LogEvent]:
+        """Return the events of a kind, oldest first. With a node, the kind None selects all of its events."""
+        events = self._events.get((kind, node), [])
+        return events[bisect_left(events, since, key=_AT) : bisect_right(events, until, key=_AT)]
+
+    def before(self, kind: LogKind, event: LogEvent) -> LogEvent | None:
+        """Return the last event of a kind that the same node had logged."""
+        events = self._events.get((kind, event.node), [])
+        position = bisect_left(events, event.at, key=_AT)
+        return events[position - 1] if position else None
+
+    def after(self, kind: LogKind, event: LogEvent) -> LogEvent | None:
+        """Return the next event of a kind that the same node logged."""
+        events = self._events.get((kind, event.node), [])
+        position = bisect_right(events, event.at, key=_AT)
+        return events[position] if position < len(events) else None
+
+    def name(self, node_id: int) -> str:
+        return self.setup.names.get(node_id, str(node_id))
+
+    def path(self, event: LogEvent) -> LinkEnds:
+        """Return the path that a link's event is about. A ring of corosync 2 fails as a whole, so it has no ends."""
+        if event.node_id is None:
+            return (event.link or 0, "", "")
+        first, second = sorted((event.node, self.name(event.node_id)))
+        return (event.link or 0, first, second)

@@ -1,0 +1,212 @@
+"""The types of the ring's stability. Times are Unix seconds by this machine's clock. The values appear in JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import field
+from enum import StrEnum
+from typing import Final
+
+from corotui.classes import dataclass
+from corotui.monitor.json_form import TRANSIENT
+
+RECENT: Final = 3600.0
+"""The seconds for which a disturbance counts for the state of the cluster."""
+WEEK: Final = 7 * 86400.0
+
+
+class DisturbanceKind(StrEnum):
+    """What happened to the ring."""
+
+    TOKEN_LOST = "token-lost"  # noqa: S105 - totem's token, not a secret
+    TOKEN_LATE = "token-late"  # noqa: S105
+    PAUSE = "pause"
+    LINK_FAILURE = "link-failure"
+    RETRANSMITS = "retransmits"
+    ABSENCE = "absence"
+    """A node was not a member."""
+
+
+class DisturbanceCause(StrEnum):
+    """What the logs show about the cause."""
+
+    PAUSE = "pause"
+    NETWORK = "network"
+    PAUSE_OR_NETWORK = "pause-or-network"
+    NO_RESPONSE = "no-response"
+    """The node left without a message, and logged nothing about it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Disturbance:
+    """One event of the ring, however many nodes have logged it."""
+
+    kind: DisturbanceKind
+    """What happened."""
+    at: float
+    """When corosync noticed it, or when a pause began."""
+    seconds: float | None = None
+    """How long it lasted, or how long the ring waited for the token. Null if the logs show no end."""
+    nodes: tuple[str, ...] = ()
+    """The node behind it, or the nodes between which it happened. Empty if that is unknown, or if all are affected."""
+    link: int | None = None
+    """The link that failed, unless all of several links failed together."""
+    cause: DisturbanceCause | None = None
+    """The cause of a lost or late token, or of a link failure."""
+    is_planned: bool = False
+    """Whether a failover test, a reload or an orderly stop explains it."""
+
+    @property
+    def node(self) -> str | None:
+        """The one node behind it, if that is known."""
+        return self.nodes[0] if len(self.nodes) == 1 else None
+
+
+def outlasts_pause(running_at: float, recovered_at: float, timeout: float) -> bool:
+    """True if a node stayed cut off for longer than it would have after a pause, which corosync may not log.
+
+    After a pause, knet needs half a token timeout for the two pongs that bring a link back.
+    """
+    return recovered_at - running_at > timeout
+
+
+@dataclass(frozen=True, slots=True)
+class Period:
+    """A span of time."""
+
+    since: float
+    """The beginning, in Unix seconds."""
+    until: float
+    """The end, in Unix seconds."""
+
+
+def united(periods: Iterable[Period]) -> tuple[Period, ...]:
+    """Return the periods in order, with those that touch joined."""
+    result: list[Period] = []
+    for period in sorted(periods, key=lambda period: period.since):
+        if result and period.since <= result[-1].until:
+            result[-1] = Period(result[-1].since, max(result[-1].until, period.until))
+        elif period.until > period.since:
+            result.append(period)
+    return tuple(result)
+
+
+def clipped(periods: Iterable[Period], since: float, until: float) -> tuple[Period, ...]:
+    """Return the parts of the periods that are between two times."""
+    return united(Period(max(period.since, since), min(period.until, until)) for period in periods)
+
+
+@dataclass(frozen=True, slots=True)
+class TokenTimers:
+    """The timers that the daemons run with, in seconds. Each is null if corosync does not report it."""
+
+    timeout: float | None = None
+    """The time without the token after which corosync forms a new membership."""
+    resolution: float | None = None
+    """The shortest wait for the token that corosync logs. Null if it logs none."""
+    tolerated_pause: float | None = None
+    """The longest interruption of a node that cannot cost the token."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeLoad:
+    """What a monitored node reports with a heartbeat. The shares are in percent, and None if the kernel lacks them."""
+
+    wait: float | None = None
+    """The longest wait for the token that corosync sampled, in seconds."""
+    steal: int | None = None
+    cpu: int | None = None
+    """The share of the last 10 s in which a task waited for a CPU. Likewise for the next two."""
+    memory: int | None = None
+    io: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RingReading:
+    """The highest values since the previous reading."""
+
+    at: float
+    wait: float | None = None
+    """In seconds."""
+    latency: int | None = None
+    """knet's average round-trip time on the slowest path, in microseconds."""
+    loads: Mapping[str, NodeLoad] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceTransition:
+    """A service has entered a state, or has moved."""
+
+    at: float
+    service: str
+    state: str
+    """A value of `ServiceState`, or "" if the service no longer exists."""
+    place: str = ""
+    """The node of its primary or its only instance."""
+
+
+@dataclass(frozen=True, slots=True)
+class RingPast:
+    """What is known about a period. All sequences are in the order of time."""
+
+    disturbances: tuple[Disturbance, ...] = ()
+    observed: Mapping[str, tuple[Period, ...]] = field(default_factory=dict)
+    """For each node, when corosync ran there and its log would have shown a disturbance."""
+    readings: tuple[RingReading, ...] = ()
+    services: tuple[ServiceTransition, ...] = ()
+    watched: tuple[Period, ...] = ()
+    """When the cluster was monitored before. `readings` show the same for the running monitor."""
+    timeout: float | None = None
+    """The last known token timeout, in seconds."""
+
+    @property
+    def ring_observed(self) -> tuple[Period, ...]:
+        """When any node would have logged a token loss."""
+        return united(period for periods in self.observed.values() for period in periods)
+
+
+@dataclass(frozen=True, slots=True)
+class Stability:
+    """The disturbances of the last hour."""
+
+    until: float
+    """The end of that hour, in Unix seconds."""
+    disturbances: tuple[Disturbance, ...] = ()
+    """Oldest first."""
+    observed: tuple[Period, ...] = ()
+    """The parts of the hour for which a node's log was read. Nothing is known about the others."""
+    timers: TokenTimers = field(default_factory=TokenTimers)
+    """The timeout, and the resolution of the waits."""
+    unread: tuple[str, ...] = ()
+    """The nodes whose log was not read."""
+    past: RingPast = field(default_factory=RingPast, compare=False, repr=False, metadata=TRANSIENT)
+    """All that was read or watched, which may be more than the hour."""
+    booted_at: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
+    clocks_ahead: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
+    """The seconds by which each node's clock is ahead of this machine's."""
+
+    def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
+        """Return the disturbances of these kinds that nobody has requested."""
+        return [item for item in self.disturbances if item.kind in kinds and not item.is_planned]
+
+    @property
+    def losses(self) -> list[Disturbance]:
+        """The unplanned token losses. With any, the cluster is unstable."""
+        return self.unplanned(DisturbanceKind.TOKEN_LOST)
+
+    @property
+    def waits(self) -> list[Disturbance]:
+        """The lost and late tokens that nobody has requested."""
+        return self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
+
+    @property
+    def longest_sampled(self) -> float | None:
+        """The longest wait that monitoring has sampled in the hour. The real one was up to 1.5 s longer."""
+        recent = (reading.wait for reading in self.past.readings if reading.at >= self.until - RECENT)
+        return max((wait for wait in recent if wait is not None), default=None)
+
+    @property
+    def longest_wait(self) -> Disturbance | None:
+        """The lost or late token for which the ring waited longest, or None if no such wait was logged."""
+        waits = self.losses or self.waits
+        return max(waits, key=lambda item: item.seconds or 0.0, default=None)

@@ -1,0 +1,81 @@
+"""Finds the node or link behind a wait for the token. Less evidence gives a vaguer answer. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from math import inf
+
+from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, outlasts_pause
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+
+_LONGEST_PAUSE = 3600.0  # seconds; a node logs its pause only when it runs again
+
+
+def paused_nodes(lines: RingLines, since: float, until: float) -> tuple[str, ...]:
+    """Return the nodes with a logged pause that overlaps a period."""
+    pauses = lines.find(LogKind.PAUSE, since, until + _LONGEST_PAUSE)
+    return tuple(sorted({pause.node for pause in pauses if pause.at - (pause.seconds or 0.0) <= until}))
+
+
+def departed_nodes(lines: RingLines, memberships: Iterable[LogEvent]) -> tuple[str, ...]:
+    """Return the nodes that most others have lost. A node that is cut off logs that all the others have left."""
+    witnesses: dict[str, set[str]] = defaultdict(set)
+    for membership in memberships:
+        for node_id in set(membership.left) - set(membership.joined):
+            witnesses[lines.name(node_id)].add(membership.node)
+    most = max(map(len, witnesses.values()), default=0)
+    departed = {node for node, seen_by in witnesses.items() if len(seen_by) == most}
+    is_tie = any(witnesses[node] & departed for node in departed)
+    return () if is_tie else tuple(sorted(departed))
+
+
+def with_suspects(
+    lines: RingLines, item: Disturbance, since: float, failures: Sequence[LogEvent], departed: Sequence[str] = ()
+) -> Disturbance:
+    """Return a disturbance with its nodes, link and cause. It began at `since`, and `failures` are its failed links."""
+    if paused := paused_nodes(lines, since, item.at):
+        return replace(item, nodes=paused, cause=DisturbanceCause.PAUSE)
+    nodes = common_nodes(lines, failures) if failures else tuple(departed)
+    until = inf if item.seconds is None else since + item.seconds
+    logged = {node: lines.find(None, since, min(until, item.at + lines.timeout), node) for node in nodes}
+    silent = tuple(node for node in departed if node in nodes and not logged[node])
+    if silent:
+        return replace(item, nodes=silent, cause=DisturbanceCause.NO_RESPONSE)
+    numbers = {failure.link or 0 for failure in failures}
+    item = replace(item, nodes=nodes, link=numbers.pop() if len(numbers) == 1 else None)
+    were_running = bool(nodes) and all(logged.values())
+    if were_running and until != inf:
+        running_at = max(events[0].at for events in logged.values())
+        if outlasts_pause(running_at, until, lines.timeout):
+            return replace(item, cause=DisturbanceCause.NETWORK)
+    if failures and _has_working_link(lines, failures):
+        return replace(item, cause=DisturbanceCause.NETWORK)
+    return replace(item, link=None, cause=DisturbanceCause.PAUSE_OR_NETWORK)
+
+
+def common_nodes(lines: RingLines, failures: Sequence[LogEvent]) -> tuple[str, ...]:
+    """Return the node that all failed paths have in common, or both ends of a single path."""
+    pairs = [set(lines.path(failure)[1:]) - {""} for failure in failures]
+    return tuple(sorted(set.intersection(*pairs)))
+
+
+def _has_working_link(lines: RingLines, failures: Sequence[LogEvent]) -> bool:
+    """True if another link between the same nodes stayed up. A pause would have taken down all of them."""
+    others = lines.setup.links - {failure.link or 0 for failure in failures}
+    return any(_was_up(lines, failures[0], link) for link in others)
+
+
+def _was_up(lines: RingLines, failure: LogEvent, link: int) -> bool:
+    path = (link, *lines.path(failure)[1:])
+    changes = [*lines.find(LogKind.LINK_DOWN, node=failure.node), *lines.find(LogKind.LINK_UP, node=failure.node)]
+    changes = sorted((event for event in changes if lines.path(event) == path), key=lambda event: event.at)
+    earlier = [event for event in changes if event.at <= failure.at]
+    if earlier:
+        return earlier[-1].kind is LogKind.LINK_UP
+    if changes:
+        return changes[0].kind is LogKind.LINK_DOWN
+    return path not in lines.setup.down

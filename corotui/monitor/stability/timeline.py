@@ -1,0 +1,204 @@
+"""Divides the past into the cells of a timeline, with a lane for each node, link and service. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum, StrEnum
+from math import ceil
+
+from corotui.classes import dataclass
+from corotui.monitor.stability.model import (
+    Disturbance,
+    DisturbanceKind,
+    Period,
+    RingPast,
+    ServiceTransition,
+    united,
+)
+from corotui.monitor.stability.readings import READING_INTERVAL, highest
+from corotui.stack.pacemaker.services import ServiceState
+
+_TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosync restarts
+_LAG = 20.0  # seconds by which the history may lag behind the present
+
+
+class Mark(IntEnum):
+    """The worst thing in one cell of a lane."""
+
+    UNOBSERVED = 0
+    CALM = 1
+    PLANNED = 2
+    """Stopped, moved or tested on request."""
+    DISTURBED = 3
+    DOWN = 4
+    TOKEN_LOST = 5
+
+
+class LaneKind(StrEnum):
+    """What a lane stands for."""
+
+    NODE = "node"
+    LINK = "link"
+    SERVICE = "service"
+
+
+@dataclass(frozen=True, slots=True)
+class Lane:
+    """One row of a timeline."""
+
+    kind: LaneKind
+    name: str
+    marks: tuple[Mark, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Axis:
+    """The cells of a timeline."""
+
+    since: float
+    step: float
+    cells: int
+
+    @property
+    def until(self) -> float:
+        return self.since + self.step * self.cells
+
+    def cell(self, at: float) -> int:
+        """Return the cell of a time. It is outside the timeline if the time is."""
+        return int((at - self.since) // self.step)
+
+    def between(self, since: float, until: float) -> range:
+        """Return the cells that a period touches."""
+        return range(max(0, self.cell(since)), min(self.cells - 1, self.cell(until)) + 1)
+
+
+def make_axis(until: float, span: float, cells: int) -> Axis:
+    """Return an axis whose cells begin at multiples of their length, so that a mark keeps its shape as time passes."""
+    step = span / cells
+    return Axis((int(until // step) + 1 - cells) * step, step, cells)
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """The lanes and the graphs of a period."""
+
+    axis: Axis
+    lanes: tuple[Lane, ...]
+    token: tuple[Mark, ...]
+    """The lost and late tokens and the retransmissions, including those that belong to no node or link."""
+    waits: tuple[float | None, ...]
+    """The longest known wait for the token, in seconds."""
+    latencies: tuple[int | None, ...]
+    timeout: float | None
+
+
+_SERVICE_MARKS = {
+    ServiceState.UP: Mark.CALM,
+    ServiceState.DEGRADED: Mark.DISTURBED,
+    ServiceState.DOWN: Mark.DOWN,
+    ServiceState.DISABLED: Mark.PLANNED,
+}
+_WAITS = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
+_LASTING = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.RETRANSMITS)
+
+
+def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], axis: Axis, now: float) -> Timeline:
+    """Return the timeline of the past up to `now`."""
+    of_ring = _observed(past.ring_observed, axis, now)
+    by_node = {node: _observed(past.observed.get(node, ()), axis, now) for node in nodes}
+    by_link = {link: list(of_ring) for link in sorted(links)}
+    token = list(of_ring)
+    waits: list[float | None] = [None] * axis.cells
+    for item in past.disturbances:
+        cells = _cells(item, axis, now)
+        lanes = [by_node[node] for node in _blamed_nodes(item) if node in by_node]
+        if item.link in by_link and item.link is not None:
+            lanes.append(by_link[item.link])
+        if item.kind in (*_WAITS, DisturbanceKind.RETRANSMITS):
+            lanes.append(token)
+        for lane in lanes:
+            _raise(lane, cells, _mark(item))
+        for cell in cells if item.kind in _WAITS else ():
+            waits[cell] = highest((waits[cell], item.seconds))
+    latencies: list[int | None] = [None] * axis.cells
+    for reading in past.readings:
+        for cell in axis.between(reading.at, reading.at):
+            waits[cell] = highest((waits[cell], reading.wait))
+            latencies[cell] = highest((latencies[cell], reading.latency))
+    all_lanes = (
+        *(Lane(LaneKind.NODE, node, tuple(marks)) for node, marks in by_node.items()),
+        *(Lane(LaneKind.LINK, f"link {link}", tuple(marks)) for link, marks in by_link.items()),
+        *_service_lanes(past, axis, now),
+    )
+    return Timeline(axis, all_lanes, tuple(token), tuple(waits), tuple(latencies), past.timeout)
+
+
+def _observed(periods: Iterable[Period], axis: Axis, now: float) -> list[Mark]:
+    """A cell is calm only if all of it was observed."""
+    slack = _TOLERANCE * axis.step
+    marks = [Mark.UNOBSERVED] * axis.cells
+    for period in united(Period(part.since - slack, part.until + slack) for part in periods):
+        first = ceil((period.since - axis.since) / axis.step)
+        end = axis.cell(now) + 1 if period.until >= now - _LAG else axis.cell(period.until)
+        _raise(marks, range(max(0, first), min(axis.cells, end)), Mark.CALM)
+    return marks
+
+
+def _raise(marks: list[Mark], cells: range, mark: Mark) -> None:
+    for cell in cells:
+        marks[cell] = max(marks[cell], mark)
+
+
+def _cells(item: Disturbance, axis: Axis, now: float) -> range:
+    if item.kind not in _LASTING:
+        return axis.between(item.at, item.at)
+    return axis.between(item.at, now if item.seconds is None else item.at + item.seconds)
+
+
+def _blamed_nodes(item: Disturbance) -> tuple[str, ...]:
+    """If one link is known to have failed, its own lane shows that."""
+    return item.nodes if item.link is None or item.kind is DisturbanceKind.TOKEN_LOST else ()
+
+
+def _mark(item: Disturbance) -> Mark:
+    if item.is_planned:
+        return Mark.PLANNED
+    if item.kind is DisturbanceKind.TOKEN_LOST:
+        return Mark.TOKEN_LOST
+    if item.kind is DisturbanceKind.ABSENCE or (item.kind is DisturbanceKind.LINK_FAILURE and item.link is not None):
+        return Mark.DOWN
+    return Mark.DISTURBED
+
+
+def _service_lanes(past: RingPast, axis: Axis, now: float) -> Iterator[Lane]:
+    """Only monitoring sees the state of a service."""
+    sampled = (Period(reading.at, reading.at + 2 * READING_INTERVAL) for reading in past.readings)
+    watched = united((*past.watched, *sampled))
+    observed = _observed(watched, axis, now)
+    by_service: dict[str, list[ServiceTransition]] = defaultdict(list)
+    for change in past.services:
+        by_service[change.service].append(change)
+    for name, changes in by_service.items():
+        if changes[-1].state or changes[-1].at >= axis.since:
+            yield Lane(LaneKind.SERVICE, name, _service_marks(changes, watched, observed, axis, now))
+
+
+def _service_marks(
+    changes: Sequence[ServiceTransition], watched: Sequence[Period], observed: Sequence[Mark], axis: Axis, now: float
+) -> tuple[Mark, ...]:
+    marks = [Mark.UNOBSERVED] * axis.cells
+    unknown = set(axis.between(axis.since, changes[0].at - _LAG))
+    ends = [*(change.at for change in changes[1:]), now]
+    place = changes[0].place
+    for change, end in zip(changes, ends, strict=True):
+        mark = _SERVICE_MARKS.get(ServiceState(change.state)) if change.state else None
+        if mark is None:
+            unknown.update(axis.between(change.at, end) if end - change.at > _TOLERANCE * axis.step else ())
+        elif mark is not Mark.CALM:
+            for period in (period for period in watched if period.since < end and period.until > change.at):
+                _raise(marks, axis.between(max(change.at, period.since), min(end, period.until)), mark)
+        if change.place and place and change.place != place:
+            _raise(marks, axis.between(change.at, change.at), Mark.PLANNED)
+        place = change.place or place
+    return tuple(mark if cell in unknown else max(mark, observed[cell]) for cell, mark in enumerate(marks))

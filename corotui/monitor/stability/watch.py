@@ -1,0 +1,148 @@
+"""Keeps the stability up to date while the cluster is monitored. A calm cluster is rarely queried."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+
+from corotui.cluster.events import Purpose
+from corotui.errors import CorotuiError
+from corotui.monitor.model import Ring
+from corotui.monitor.service_query import OpenShell
+from corotui.monitor.stability.assessment import assess, logged_past
+from corotui.monitor.stability.model import RECENT, Disturbance, DisturbanceKind, Period, RingPast, Stability
+from corotui.monitor.stability.readings import ReadingLog
+from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
+from corotui.ssh.fanout import wait_for_event
+
+_FIRST_DELAY = 0.5  # seconds in which the services are read first
+_SETTLE = 1.5  # seconds from a sign of a disturbance until the read; also limits the load if the cluster flaps
+_FOLLOW_UP = 10.0  # seconds until one more read, which finds the end of a disturbance
+_ROUTINE = 600.0  # seconds between two reads of a calm cluster; a node that is polled signals no late token
+_OVERLAP = 30.0  # seconds that are read again, because journald may store a line late
+_SLOW_NODE = 5.0  # seconds for which a node may delay the others' logs
+_REFRESH = 5.0  # seconds after which the same past is assessed again, because its hour moves on
+_UNLOGGED = 30.0  # seconds within which a counted loss and a logged one are the same
+
+
+class StabilityWatch:
+    """Reads the nodes' logs after each sign of a disturbance. `look_back` is the age of the oldest line to keep."""
+
+    def __init__(self, look_back: float = RECENT) -> None:
+        self._look_back = look_back
+        self._ring: Ring | None = None
+        self._signaled = asyncio.Event()
+        self._logs: dict[str, NodeLog] = {}
+        self._depths: dict[str, float] = {}
+        self._reads: dict[str, asyncio.Task[None]] = {}
+        self._logged: RingPast | None = None
+        self._counted: list[Disturbance] = []
+        self._readings = ReadingLog()
+        self._stability: Stability | None = None
+
+    def signal(self) -> None:
+        """Note that corosync has logged something about the ring."""
+        self._signaled.set()
+
+    def added_to(self, ring: Ring, now: float) -> Ring:
+        """Return the cluster state with its stability, which is None until the logs have been read."""
+        before = self._ring
+        self._ring = ring
+        if before is None or _signs(before) != _signs(ring):
+            self._signaled.set()
+        if before is not None and _has_counted_loss(before, ring):
+            self._count_loss(now)
+        is_new = self._readings.observe(ring, now)
+        if self._logged is None:
+            return ring
+        if is_new or self._stability is None or not 0 <= now - self._stability.until < _REFRESH:
+            self._stability = assess(ring, self._logs, self._past(self._logged, ring, now), now)
+        return replace(ring, stability=self._stability)
+
+    def _count_loss(self, now: float) -> None:
+        """The nodes report the same loss one after another."""
+        if not self._counted or now - self._counted[-1].at > _SETTLE:
+            self._counted = [*self._counted[-1000:], Disturbance(DisturbanceKind.TOKEN_LOST, now)]
+
+    def _past(self, logged: RingPast, ring: Ring, now: float) -> RingPast:
+        """A member signals each disturbance, so its log is current. corosync's counter stands in for missing logs."""
+        observed = dict(logged.observed)
+        for view in ring.nodes:
+            periods = observed.get(view.name)
+            if periods and view.is_responding and periods[-1].until >= self._logs[view.name].until:
+                observed[view.name] = (*periods[:-1], Period(periods[-1].since, now))
+        disturbances = logged.disturbances
+        if not logged.observed:
+            losses = [item.at for item in disturbances if item.kind is DisturbanceKind.TOKEN_LOST]
+            counted = [item for item in self._counted if all(abs(item.at - at) > _UNLOGGED for at in losses)]
+            disturbances = tuple(sorted((*disturbances, *counted), key=lambda item: item.at))
+        seen = self._readings
+        return RingPast(disturbances, observed, seen.readings, seen.services, timeout=logged.timeout)
+
+    async def run(self, shell: OpenShell, on_update: Callable[[], None]) -> None:
+        """Read the logs until cancelled."""
+        try:
+            await self._signaled.wait()
+            await asyncio.sleep(_FIRST_DELAY)
+            age = RECENT if self._logged is None else self._look_back
+            pause = 0.0 if age < self._look_back else _ROUTINE
+            while True:
+                self._signaled.clear()
+                await self._refresh(shell, age)
+                on_update()
+                age = self._look_back
+                was_signaled = await wait_for_event(self._signaled, pause)
+                pause = _FOLLOW_UP if was_signaled else _ROUTINE
+                if was_signaled:
+                    await asyncio.sleep(_SETTLE)
+        finally:
+            for read in self._reads.values():
+                read.cancel()
+            await asyncio.gather(*self._reads.values(), return_exceptions=True)
+            self._reads.clear()
+
+    async def _refresh(self, shell: OpenShell, age: float) -> None:
+        """A node that has just lost power still counts as reachable, so a slow read continues in the background."""
+        assert self._ring is not None
+        for view in self._ring.nodes:
+            if view.reachable and view.name not in self._reads:
+                self._reads[view.name] = asyncio.create_task(self._read(shell, view.name, age))
+        if self._reads:
+            await asyncio.wait(self._reads.values(), timeout=_SLOW_NODE)
+        for node in [node for node, read in self._reads.items() if read.done()]:
+            self._reads.pop(node).result()
+        if self._reads:
+            self._signaled.set()
+        self._logged = await asyncio.to_thread(logged_past, self._ring, dict(self._logs))
+        self._stability = None
+
+    async def _read(self, shell: OpenShell, node: str, age: float) -> None:
+        known = self._logs.get(node)
+        wanted = age
+        if known is not None and self._depths[node] >= age:
+            wanted = min(age, max(0.0, time.time() - known.until) + _OVERLAP)
+        with suppress(CorotuiError):
+            log = await read_ring_log(await shell(node), wanted, Purpose.POLL)
+            if log is not None:
+                self._logs[node] = log if known is None else known.continued(log, time.time() - self._look_back)
+                self._depths[node] = age
+
+
+def _signs(ring: Ring) -> object:
+    """Return the parts of the cluster state that a disturbance changes."""
+    return [
+        (view.reachable, view.running, view.ring_id, view.token_losses, view.retransmits, view.last_pause)
+        for view in ring.nodes
+    ]
+
+
+def _has_counted_loss(before: Ring, after: Ring) -> bool:
+    counts = {view.name: view.token_losses for view in before.nodes}
+    for view in after.nodes:
+        earlier = counts.get(view.name)
+        if earlier is not None and view.token_losses is not None and view.token_losses > earlier:
+            return True
+    return False
