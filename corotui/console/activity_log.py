@@ -32,6 +32,7 @@ _MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
 _SCRIPTS = {
     "action-errors": "read the errors of a failed action on",
+    "activity": "read the jobs of",
     "basics": "collected facts from",
     "evidence": "collected evidence from",
     "facts": "collected facts from",
@@ -42,6 +43,7 @@ _SCRIPTS = {
     "pacemaker": "read the resource state on",
     "proxmox-ha": "read the HA status on",
     "ring": "read the cluster state on",
+    "ring-log": "read corosync's log on",
     "routes": "read the routes on",
     "scheduler": "calculated the scores on",
     "snapshot": "compared the plan with",

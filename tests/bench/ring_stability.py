@@ -24,7 +24,7 @@ from pathlib import Path
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui
-from tests.support.nodes.ring_faults import RingFault, logged_losses, seeded_faults
+from tests.support.nodes.ring_faults import RingFault, logged_losses, reported_between, seeded_faults
 from tests.support.nodes.ring_setup import inside, wait_for_members
 
 _CALM = 5.0  # seconds between the return of all members and the next fault
@@ -59,24 +59,6 @@ def cause(practice: PracticeCluster, fault: RingFault) -> tuple[float, float]:
     return began, time.time()
 
 
-def judge(fault: RingFault, disturbances: list[dict]) -> str:
-    """A report is wrong if it blames another node, link or cause. It is right if it names the node or the link."""
-    impossible = ("network",) if fault.kind == "pause" else ("pause", "no-response")
-    for item in disturbances:
-        if item["nodes"] and fault.node not in item["nodes"]:
-            return "wrong"
-        if item["link"] is not None and fault.link not in (None, item["link"]):
-            return "wrong"
-        if item["cause"] in impossible:
-            return "wrong"
-    if any(
-        item["nodes"] == [fault.node] or (item["link"] is not None and item["link"] == fault.link)
-        for item in disturbances
-    ):
-        return "right"
-    return "vague" if disturbances else "nothing reported"
-
-
 def series(practice: PracticeCluster, args: argparse.Namespace) -> dict:
     since = time.time()
     faults = seeded_faults(args.seed, args.count, [node.name for node in practice.nodes])
@@ -92,9 +74,8 @@ def series(practice: PracticeCluster, args: argparse.Namespace) -> dict:
     reported = [item for item in history["disturbances"] if item["at"] >= since - 2]
     results = []
     for fault, (began, ended) in zip(faults, periods, strict=True):
-        # corosync overstates a pause by up to a third of the token timeout.
-        own = [item for item in reported if began <= item["at"] + 1.3 * (item["kind"] == "pause") < ended]
-        results.append({**asdict(fault), "began": began, "ended": ended, "result": judge(fault, own), "reported": own})
+        own = reported_between(reported, began, ended)
+        results.append({**asdict(fault), "began": began, "ended": ended, "result": fault.judge(own), "reported": own})
     losses = logged_losses(practice, since)
     found = [item["at"] for item in reported if item["kind"] == "token-lost"]
     if args.record:

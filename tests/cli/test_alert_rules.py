@@ -27,6 +27,7 @@ from tests.support.command_line import CommandLine
 from tests.support.programs import unpacked
 from tests.support.ring_outputs import node_view
 from tests.support.scrapes import recorded, text
+from tests.support.stability import paused, with_past
 
 RULES = Path(exporter.__file__).with_name("alerts.yml")
 DASHBOARD = RULES.with_name("dashboard.json")
@@ -63,6 +64,8 @@ NODE_LOST = text(rings.without_node3(node_view("node3", reachable=False)))
 NO_QUORUM = text(without_quorum(running=False))
 LINK_DOWN = text(rings.ring(rings.linked("node1", (1, "node2")), rings.linked("node2"), rings.linked("node3")))
 NO_LOGS = text(recorded("running"), background=BackgroundResults(can_read_logs=False))
+CALM = text(with_past(recorded("running"), scrapes.NOW))
+UNSTABLE = text(with_past(recorded("running"), scrapes.NOW, *paused("node2", 50.0)))
 FENCED = with_event(EventKind.NODE_FENCED, 2)
 SERVICE_DOWN = "ClusterServiceDown cluster=db service=db state=down"
 UNREADABLE = "ClusterServicesUnreadable cluster=db source=pacemaker"
@@ -150,6 +153,7 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
     "quorum lost": ([[NO_QUORUM, NO_QUORUM, OK]], {0: [], 1: ["ClusterQuorumLost cluster=db"], 2: []}),
     "only a minority is reachable": ([[text(without_quorum(reachable=False))] * 3], {2: [EXPORTER_BLIND]}),
     "link down": ([[LINK_DOWN] * 3 + [OK]], {1: [], 2: ["ClusterLinkDown cluster=db link=1"], 3: []}),
+    "token lost": ([[CALM, UNSTABLE, CALM]], {0: [], 1: ["ClusterUnstable cluster=db"], 2: []}),
     "fencing": ([[OK, OK] + [FENCED] * 17], {1: [], 2: [NODE_FENCED], 16: [NODE_FENCED], 17: []}),
     "fencing outlasts a restart": ([[OK, OK, FENCED, None, OK]], {3: [NODE_FENCED], 4: [NODE_FENCED]}),
     "fencing while the exporter was stopped": ([[OK, None, None, FENCED]], {3: [NODE_FENCED]}),

@@ -54,9 +54,12 @@ async def test_menu_runs_nothing_after_escape_in_readonly_mode_or_if_the_action_
         assert "plan_action" not in ui.called
 
 
-async def test_footer_of_a_healthy_overview_has_three_keys() -> None:
+async def test_footer_of_the_overview_has_the_keys_of_the_selected_row() -> None:
     async with console(overviews.database()) as ui:
-        assert ui.lines[-1].split()[::2] == ["↵", ".", "?"]
+        assert [hint.split()[0] for hint in ui.lines[-1].strip().split("   ")] == ["↵", "S", "M", "C", ".", "?"]
+        await ui.press("down", "down", "down")
+        assert "m move" in ui.lines[-1]
+        assert "S standby" not in ui.lines[-1]
 
 
 async def test_leftover_ban_is_cleared_only_after_its_confirmation(monkeypatch: pytest.MonkeyPatch) -> None:

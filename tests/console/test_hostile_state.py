@@ -17,10 +17,11 @@ from corotui.console.background import BackgroundTasks
 from corotui.console.main_screen import render_step_list
 from corotui.console.panes import configuration, doctor, nodes, prerequisites, rollout
 from corotui.console.render import network, software
+from corotui.console.render.details import render_node_details
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row
-from corotui.console.render.overview import render_nodes, render_problems
+from corotui.console.render.overview import render_nodes, render_problems, render_stability
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.console.terminal.clipboard import Clipboard
@@ -46,7 +47,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
         *software.render_software(state, context),
         *network.render_network(state, context),
         *rollout.render_rollout(state, context),
-        *(render_ring(state.ring, (), {}, context) if state.ring else ()),
+        *(render_ring(state.ring, (), context) if state.ring else ()),
         *render_events(state.ring_events, context),
         *doctor.render_doctor(state, context),
         *render_step_list(state),
@@ -56,6 +57,9 @@ def rows_of(state: WorkflowState) -> list[Row]:
         overview = make_overview(state.ring)
         rows += render_problems(state.ring, overview, context, most=3)
         rows += render_nodes(state.ring, overview.nodes, context, is_open=True)
+        rows += render_stability(state.ring, context)
+        for node in overview.nodes:
+            rows += render_node_details(node, state.ring, overview, None, context)
         rows += render_grid(overview, context, lambda _: True)
     if state.conf is not None:
         conf = state.conf + b"\ntotem {\n    " + HOSTILE.encode("utf-8", "replace") + b": x\n}\n"

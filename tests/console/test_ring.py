@@ -11,13 +11,20 @@ from typing import Any
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_clock
+from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.directory.directory import Directory
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
-from corotui.monitor.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample
+from corotui.monitor.history.store import (
+    HistoryEntry,
+    RingHistory,
+    Watched,
+    adjacent_event,
+    load_past_ring,
+    make_sample,
+)
 from corotui.monitor.log import MAX_LOG_LINES, MergedLog
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
@@ -26,6 +33,7 @@ from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import Console, console
 from tests.support.ring_outputs import node_view
+from tests.support.stability import paused, with_past
 from tests.support.states import NOW
 
 NAMES = ("node1", "node2", "node3")
@@ -73,16 +81,16 @@ async def press_and_read(ui: Console, *keys: str) -> str:
 
 async def test_history_keys_move_between_events(directory: Directory) -> None:
     async with ring_screen(state(directory)) as ui:
-        assert "HISTORY" not in ui.words
-        assert f"HISTORY: {format_clock(JOINED)}, 4 h ago" in await press_and_read(ui, "<")
+        assert "The state at" not in ui.words
+        assert f"The state at {format_datetime(JOINED)}, 4 h ago" in await press_and_read(ui, "<")
         earlier = await press_and_read(ui, "<")
-        assert f"HISTORY: {format_clock(LEFT)}, 5 h ago" in earlier
+        assert f"The state at {format_datetime(LEFT)}, 5 h ago" in earlier
         assert "node3 lost (no leave message)" in earlier
         assert "node3 joined" not in earlier
         assert ui.lines[0].endswith("quorate, 3 of 3 members ")  # the header shows the present
         assert "no more events" in await press_and_read(ui, "<")
         assert format_clock(JOINED) in await press_and_read(ui, ">")
-        assert "HISTORY" not in await press_and_read(ui, "escape")
+        assert "The state at" not in await press_and_read(ui, "escape")
         assert ui.step == "ring"
 
 
@@ -99,7 +107,7 @@ async def test_keys_for_disruptive_actions_are_disabled_while_a_past_cluster_sta
 async def test_enter_on_an_event_shows_the_state_at_that_time(directory: Directory) -> None:
     events = (legacy_event(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
     async with ring_screen(replace(state(directory), ring_events=events), (120, 40)) as ui:
-        assert f"HISTORY: {format_clock(LEFT)}" in await press_and_read(ui, "end", "enter")
+        assert f"The state at {format_datetime(LEFT)}" in await press_and_read(ui, "end", "enter")
 
 
 async def test_header_shows_no_age_if_no_node_has_responded(directory: Directory) -> None:
@@ -114,24 +122,27 @@ async def test_at_command_shows_the_state_at_a_typed_time(
     monkeypatch.setattr("corotui.console.command_line.time.time", lambda: NOW)
     async with ring_screen(state(directory)) as ui:
         typed = ("colon", *"at 210m", "enter")
-        assert f"HISTORY: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in await press_and_read(ui, *typed)
-        assert "HISTORY" in await press_and_read(ui, "escape", "o", *typed), "the past state replaces the log"
+        assert f"The state at {format_datetime(NOW - 3.5 * HOUR)}, 3 h ago" in await press_and_read(ui, *typed)
+        assert "The state at" in await press_and_read(ui, "escape", "o", *typed), "the past state replaces the log"
         assert "'noon'" in await press_and_read(ui, "colon", *"at noon", "enter")
 
 
-def test_timeline_distinguishes_events_quiet_periods_and_gaps(directory: Directory) -> None:
-    moment = load_moment(directory, JOINED, NOW)
-    line = moment.line
-    assert line.marks[line.cell_of(LEFT, CELLS)] is Severity.WARNING
-    assert line.marks[line.cell_of(JOINED, CELLS)] is Severity.INFO
-    assert line.marks[line.cell_of(NOW - 4.5 * HOUR, CELLS)] is Severity.OK
-    assert line.marks[line.cell_of(NOW - 8 * HOUR, CELLS)] is None
-    assert line.marks[line.cell_of(NOW - 1 * HOUR, CELLS)] is None
+async def test_cursor_selects_a_token_loss_and_enter_opens_its_incident(directory: Directory) -> None:
+    pause, loss = paused("node2", NOW - 600)
+    unstable = replace(state(directory), ring=with_past(state(directory).ring, NOW, pause, loss))
+    async with ring_screen(unstable) as ui:
+        assert "unstable" in ui.lines[0]
+        assert f"{format_clock(loss.at)} ! the token was lost" in await press_and_read(ui, "<")
+        lane = next(line for line in ui.lines if "✗━" in line)
+        assert lane.split()[0] == "node2"
+        assert next(line for line in ui.lines if "▲" in line).index("▲") == lane.index("✗")
+        await ui.press("enter")
+        assert ui.pane.heading == "Incidents"
 
 
 def test_no_state_is_shown_for_a_time_before_the_first_sample(directory: Directory) -> None:
-    assert load_moment(directory, NOW - 9 * HOUR, NOW) is None
-    assert load_moment(directory, LEFT, NOW, changes=-1) is None
+    assert load_past_ring(directory, NOW - 9 * HOUR, NOW) is None
+    assert adjacent_event(directory, LEFT, back=True) is None
 
 
 LOG = (
@@ -223,7 +234,7 @@ def large_ring() -> Ring:
 
 
 def text(ring: Ring) -> list[str]:
-    return [row.line.plain for row in render_ring(ring, (), {}, CONTEXT)]
+    return [row.line.plain for row in render_ring(ring, (), CONTEXT)]
 
 
 def test_large_cluster_shows_32_rows_with_problems_first() -> None:

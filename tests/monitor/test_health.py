@@ -56,6 +56,7 @@ from corotui.stack.pacemaker.values import INFINITY
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES, POWER, VIP, scores
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
+from tests.support.stability import paused, with_past
 from tests.support.states import NAMES, NOW
 
 
@@ -150,6 +151,7 @@ EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.PACEMAKER_WARNING: database(power=replace(POWER, is_off=True)),
     HealthKind.SERVICE_PARTIAL: database(vip=replace(VIP, nodes=(), is_off=True)),
     HealthKind.WRITES_BLOCKED: replicating(ReplicaState.IN_SYNC, blocks_writes=True),
+    HealthKind.UNSTABLE: with_past(corosync(), NOW, *paused("node2", NOW - 60)),
     HealthKind.OTHER: corosync(error="unexpected output"),
     HealthKind.FAILED_EARLIER: database(failures=(Failure("pgsql", "node1", "monitor", ""),)),
 }
@@ -174,7 +176,7 @@ def assert_shown(ring: Ring, kind: HealthKind) -> None:
     assert [item.labels["state"] for item in metrics["ha_cluster_health_state"] if item.value] == [health["state"]]
     headlines = list(map(describe_trouble, make_overview(ring).troubles))
     assert all(headlines)
-    assert headlines[0] in describe_health(ring)
+    assert all(part in describe_health(ring) for part in headlines[0].split(": "))
     assert (check_state(ring) is CheckState.OK) == (kind.state is HealthState.HEALTHY)
 
 

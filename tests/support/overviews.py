@@ -7,18 +7,21 @@ from dataclasses import replace
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.monitor.event_kinds import EventFields, EventKind
-from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent, RunningOperation
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
 from corotui.monitor.resources import with_pacemaker
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.stack.pacemaker.awaited import FENCING
 from corotui.stack.pacemaker.cib import Cib, FenceDevice, FencingLevel
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, Dependency, DependencyKind, Location, LocationRule
+from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.stack.pacemaker.values import INFINITY
 from corotui.workflow.state import NodeStatus, WorkflowState
 from tests.support import console_states
+from tests.support.stability import generated_past, with_past
 from tests.support.states import NAMES, NOW
 
 DB = Resource(
@@ -65,6 +68,23 @@ def failover() -> WorkflowState:
     state = with_services(db, replace(VIP, nodes=()), POWER, base=console_states.ring(healthy=False), nodes=nodes)
     fields = EventFields(nodes=("node3",), member_count=2, quorate=True)
     return replace(state, ring_events=(RingEvent(NOW - 9, EventKind.NODE_LOST, Severity.WARNING, "node3", fields),))
+
+
+def fencing() -> WorkflowState:
+    """Return the database while node3, which had the primary, is being fenced."""
+    db = replace(DB, nodes=NAMES[:2], promoted=(), stopped_instances=1)
+    nodes = (*NODES[:2], replace(NODES[2], online=False, unclean=True))
+    base = console_states.ring(healthy=False)
+    state = with_services(db, replace(VIP, nodes=()), POWER, base=base, nodes=nodes, pending_fencing=("node3",))
+    scheduler = SchedulerOutput(actions=(PlannedAction("promote", "pgsql", node="node1"),))
+    operations = (RunningOperation(FENCING, "node3", "", 60.0, NOW - 4),)
+    return replace(state, ring=replace(state.ring, scheduler=scheduler, operations=operations))
+
+
+def unstable() -> WorkflowState:
+    """Return the database after an hour with pauses and link failures."""
+    state = database()
+    return replace(state, ring=with_past(state.ring, NOW, past=generated_past(NAMES, NOW, 3000, faults=6)))
 
 
 def failed_group() -> WorkflowState:

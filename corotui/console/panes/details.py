@@ -83,7 +83,7 @@ class DetailsPane(ClusterPane):
         return self._inspection.taken_at if self._inspection is not None and self._is_outdated else 0.0
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        rows = render_subject(self.console, self.console.subject, self._inspection, context)
+        rows = render_subject(self.console, self.console.subject, self._inspection, context, figures={})
         error = context.text(self._error, style="needs", first=mark("needs")) if self._error else []
         return sections(error, rows or context.text("Its state is unknown now. Press Esc for the overview."))
 

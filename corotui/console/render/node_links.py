@@ -25,7 +25,10 @@ _HIGH_LOSS = 50
 
 
 def render_links(node: NodeView, context: RenderContext, figures: LinkMetrics | None = None) -> list[Row]:
-    """Return a row for each link of a node, with links that are down first. `figures` add graphs."""
+    """Return a row for each link of a node, with links that are down first.
+
+    `figures` add graphs. None also omits the latency, whose changes would draw the eye on a quiet overview.
+    """
     stride = 1 if context.width >= _WIDE else 2 if context.width >= _MEDIUM else 4
 
     def samples(link: LinkView) -> Sequence[LinkView | None]:
@@ -35,8 +38,9 @@ def render_links(node: NodeView, context: RenderContext, figures: LinkMetrics | 
         Column("link", lambda link: link.link),
         Column("to", lambda link: link.peer),
         Column("state", _render_state),
-        Column("average", lambda link: latency_text(link.latency), right_aligned=True),
     ]
+    if figures is not None:
+        columns.append(Column("average", lambda link: latency_text(link.latency), right_aligned=True))
     if figures:
         columns.append(Column("past", lambda link: _latency_graph(samples(link))))
         columns.append(Column("peak", lambda link: latency_text(_peak(samples(link))), right_aligned=True))

@@ -64,17 +64,28 @@ def _line(label: StyledLine | str, cells: Sequence[Piece]) -> StyledLine:
 
 
 def _folded(lanes: Sequence[Lane], most: int) -> list[Lane]:
-    """Return at most `most` lanes. One of them stands for all those with the least trouble."""
+    """Return at most `most` lanes. Those with the least trouble share one lane, or two if there is room."""
     if len(lanes) <= most:
         return list(lanes)
     ranked = sorted(lanes, key=lambda lane: -max(Mark.CALM, *lane.marks))
-    shown = {id(lane) for lane in ranked[: most - 1]}
-    rest = ranked[most - 1 :]
-    columns = zip(*(lane.marks for lane in rest), strict=True)
+    groups = [ranked[most - 1 :]]
+    # Less is known about services, so they would hide what is known about the ring.
+    services = [lane for lane in ranked[most - 2 :] if lane.kind is LaneKind.SERVICE]
+    others = [lane for lane in ranked[most - 2 :] if lane.kind is not LaneKind.SERVICE]
+    if most > 2 and services and others:
+        groups = [others, services]
+    shown = {id(lane) for lane in ranked[: most - len(groups)]}
+    return [*(lane for lane in lanes if id(lane) in shown), *map(_shared_lane, groups)]
+
+
+def _shared_lane(lanes: Sequence[Lane]) -> Lane:
+    if len(lanes) == 1:
+        return lanes[0]
+    columns = zip(*(lane.marks for lane in lanes), strict=True)
     marks = tuple(max(column) if max(column) > Mark.CALM else min(column) for column in columns)
-    kinds = {lane.kind for lane in rest}
-    name = format_count(len(rest), f"more {kinds.pop()}") if len(kinds) == 1 else f"{len(rest)} more"
-    return [*(lane for lane in lanes if id(lane) in shown), Lane(LaneKind.SERVICE, name, marks)]
+    kinds = {lane.kind for lane in lanes}
+    name = format_count(len(lanes), f"more {kinds.pop()}") if len(kinds) == 1 else f"{len(lanes)} more"
+    return Lane(LaneKind.SERVICE, name, marks)
 
 
 def _axis_text(axis: Axis, now: float) -> str:

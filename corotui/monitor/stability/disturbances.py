@@ -135,14 +135,30 @@ def _bursts(lines: RingLines) -> Iterator[Disturbance]:
 
 def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
     departures = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
+    absent_until: dict[str, float] = {}
     for group in _simultaneous(departures, 2 * _SLACK):
         at = group[0].at
         is_orderly = not _is_during_loss(lines, at, losses)
-        for node in departed_nodes(lines, group):
+        for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
+            if at < absent_until.get(node, -inf):
+                continue
             joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
+            absent_until[node] = at + (lines.timeout if seconds is None else seconds)
             is_planned = is_orderly or _is_tested(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
+
+
+def _cut_off_witness(lines: RingLines, memberships: Sequence[LogEvent]) -> tuple[str, ...]:
+    """Return a node that has given up the others before they gave it up. They then log that it has left and joined."""
+    first = memberships[0]
+    others = set(map(lines.name, first.left))
+    if len(others) < 2 or paused_nodes(lines, first.at - lines.timeout, first.at):
+        return ()
+    for event in lines.find(LogKind.MEMBERSHIP, first.at, first.at + 2 * lines.timeout):
+        if event.node in others and list(map(lines.name, event.left)) == [first.node]:
+            return (first.node,)
+    return ()
 
 
 def _rejoins(lines: RingLines, membership: LogEvent, node: str) -> bool:

@@ -34,7 +34,7 @@ class DisturbanceCause(StrEnum):
     NETWORK = "network"
     PAUSE_OR_NETWORK = "pause-or-network"
     NO_RESPONSE = "no-response"
-    """The node left without a message, and logged nothing about it."""
+    """The node left without a message, and no log of its own explains that."""
 
 
 @dataclass(frozen=True, slots=True)

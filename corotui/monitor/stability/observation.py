@@ -83,5 +83,7 @@ def describe_observation(item: Observation) -> str:
 
 
 def _figures(item: Observation) -> str:
-    known = [(form, item.figures[name]) for name, form in FIGURES.items() if name in item.figures]
-    return ", ".join(form.format(value, disk=item.subject) for form, value in known)
+    """The highest share comes first, and figures that round to 0 are left out."""
+    names = [name for name in FIGURES if item.figures.get(name, 0) > 0.5]
+    names.sort(key=lambda name: (name == "run-queue", -item.figures[name]))
+    return ", ".join(FIGURES[name].format(item.figures[name], disk=item.subject) for name in names) or "no load"

@@ -41,15 +41,18 @@ def with_suspects(
         return replace(item, nodes=paused, cause=DisturbanceCause.PAUSE)
     nodes = common_nodes(lines, failures) if failures else tuple(departed)
     until = inf if item.seconds is None else since + item.seconds
-    logged = {node: lines.find(None, since, min(until, item.at + lines.timeout), node) for node in nodes}
-    silent = tuple(node for node in departed if node in nodes and not logged[node])
+    logged = {node: lines.find(None, since, min(until, item.at + lines.timeout), node) for node in (*nodes, *departed)}
+    silent = tuple(node for node in departed if not logged[node])
+    # If several nodes have died, all failed paths have the survivor in common.
+    if silent != tuple(departed):
+        silent = tuple(node for node in silent if node in nodes)
     if silent:
         return replace(item, nodes=silent, cause=DisturbanceCause.NO_RESPONSE)
     numbers = {failure.link or 0 for failure in failures}
     item = replace(item, nodes=nodes, link=numbers.pop() if len(numbers) == 1 else None)
-    were_running = bool(nodes) and all(logged.values())
+    were_running = bool(nodes) and all(logged[node] for node in nodes)
     if were_running and until != inf:
-        running_at = max(events[0].at for events in logged.values())
+        running_at = max(logged[node][0].at for node in nodes)
         if outlasts_pause(running_at, until, lines.timeout):
             return replace(item, cause=DisturbanceCause.NETWORK)
     if failures and _has_working_link(lines, failures):

@@ -6,6 +6,7 @@ import random
 import re
 from dataclasses import dataclass
 
+from corotui.conf.document import conf_nodes, parse
 from corotui.practice import PracticeCluster
 from tests.support.nodes.ring_setup import inside
 
@@ -27,8 +28,9 @@ class RingFault:
             script = f"pid=$(pidof corosync); kill -STOP $pid; sleep {self.seconds}; kill -CONT $pid"
             inside(practice, self.node, script)
             return
-        addresses = practice.node(self.node).addresses
-        own = ", ".join(addresses if self.link is None else [addresses[self.link]])
+        nodes = conf_nodes(parse((practice.directory / "corosync.conf").read_bytes()))
+        (addresses,) = (node.addresses for node in nodes if node.label == self.node)
+        own = ", ".join(addresses.values() if self.link is None else [addresses[self.link]])
         share = "numgen random mod 100 lt 60" if self.kind == "packet-loss" else ""
         chains = " ".join(
             f"chain {hook} {{ type filter hook {hook} priority 0; "
@@ -38,6 +40,26 @@ class RingFault:
         inside(
             practice, self.node, f"nft 'table ip brief {{ {chains} }}'; sleep {self.seconds}; nft delete table ip brief"
         )
+
+    def judge(self, reported: list[dict]) -> str:
+        """A report is wrong if it blames another node, link or cause. It is right if it names the node or the link."""
+        impossible = ("network",) if self.kind == "pause" else ("pause", "no-response")
+        for item in reported:
+            if item["nodes"] and self.node not in item["nodes"]:
+                return "wrong"
+            if item["link"] is not None and self.link not in (None, item["link"]):
+                return "wrong"
+            if item["cause"] in impossible:
+                return "wrong"
+        for item in reported:
+            if item["nodes"] == [self.node] or (item["link"] is not None and item["link"] == self.link):
+                return "right"
+        return "vague" if reported else "nothing reported"
+
+
+def reported_between(reported: list[dict], began: float, ended: float) -> list[dict]:
+    """corosync overstates a pause by up to a third of the token timeout."""
+    return [item for item in reported if began <= item["at"] + 1.3 * (item["kind"] == "pause") < ended]
 
 
 def seeded_faults(seed: int, count: int, nodes: list[str]) -> list[RingFault]:

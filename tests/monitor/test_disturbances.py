@@ -1,0 +1,169 @@
+"""The disturbances in the nodes' logs: each appears once, blames the right part, and leaves no doubt about the rest."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import replace
+from itertools import combinations
+
+import pytest
+
+from corotui.monitor.json_form import to_json_form
+from corotui.monitor.model import Ring
+from corotui.monitor.stability.assessment import assess, logged_past
+from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, NodeLoad, Period, RingPast
+from corotui.monitor.stability.ring_log import parse_ring_log
+from corotui.monitor.stream import parse_load
+from tests.support import scrapes
+from tests.support.nodes.ring_faults import RingFault, reported_between
+from tests.support.stability import node_log, series, with_timers
+
+NAMES = ("node1", "node2", "node3")
+RING = with_timers(scrapes.cluster())
+NOW = 1_800_000_000.0
+LOST = "[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms for consensus."
+STOPPING = "[MAIN  ] Node was shut down by a signal"
+
+
+def recorded_past(nodes: tuple[str, ...] = NAMES, ahead: float = 0.0) -> RingPast:
+    """The clock of node2 is `ahead`."""
+    now = series()["faults"][-1]["ended"] + 10
+    logs = {}
+    for node in nodes:
+        shift = ahead if node == "node2" else 0.0
+        lines = (line.partition(" ") for line in series()["journals"][node].splitlines() if line[0].isdecimal())
+        text = "\n".join(f"{float(at) + shift:.6f} {rest}" for at, _, rest in lines)
+        text = re.sub(r"(?<=\(@)\d+", lambda stamp, shift=shift: str(int(stamp[0]) + int(shift * 1000)), text)
+        logs[node] = node_log(node, text, now, ahead=shift)
+    return logged_past(RING, logs)
+
+
+def results(past: RingPast) -> Counter[str]:
+    reported = to_json_form(past.disturbances)
+    return Counter(
+        RingFault(fault["kind"], fault["node"], fault["seconds"], fault["link"]).judge(
+            reported_between(reported, fault["began"], fault["ended"])
+        )
+        for fault in series()["faults"]
+    )
+
+
+def past_of(ring: Ring = RING, **lines: list[tuple[float, str]]) -> RingPast:
+    """Each line has its age and its text."""
+    logs = {}
+    for node, own in lines.items():
+        text = "\n".join(f"{NOW - age:.6f} {node} corosync[7]: {text}" for age, text in own)
+        logs[node] = node_log(node, text, NOW)
+    return logged_past(ring, logs)
+
+
+def formed(ring_id: str, change: str = "") -> str:
+    return f"[TOTEM ] A new membership ({ring_id}) was formed. Members{change}"
+
+
+def losses(past: RingPast) -> list:
+    return [item for item in past.disturbances if item.kind is DisturbanceKind.TOKEN_LOST]
+
+
+@pytest.mark.parametrize("ahead", [0.0, 7.0, -900.0])
+def test_each_recorded_loss_appears_once_and_nine_of_ten_faults_are_located(ahead: float) -> None:
+    past = recorded_past(ahead=ahead)
+    assert [item.at for item in losses(past)] == pytest.approx(series()["losses"], abs=0.01)
+    assert not any(item.is_planned for item in losses(past))
+    found = results(past)
+    assert found["wrong"] == 0
+    assert found["right"] >= 45
+
+
+@pytest.mark.parametrize("nodes", [*combinations(NAMES, 2), *combinations(NAMES, 1)], ids="+".join)
+def test_missing_logs_make_the_answer_vaguer_but_not_wrong(nodes: tuple[str, ...]) -> None:
+    past = recorded_past(nodes)
+    # That a node without a log did not respond is true, but does not locate the fault.
+    claims = [
+        item
+        for item in past.disturbances
+        if set(item.nodes) & set(nodes)
+        or not (item.kind is DisturbanceKind.ABSENCE or item.cause is DisturbanceCause.NO_RESPONSE)
+    ]
+    assert results(RingPast(tuple(claims)))["wrong"] == 0
+    assert 0 < len(losses(past)) <= len(series()["losses"])
+
+
+def test_short_loss_without_further_evidence_is_pause_or_network() -> None:
+    lines = [(500.0, formed("1.a")), (100.0, LOST), (99.5, formed("1.e"))]
+    (loss,) = past_of(node1=lines, node2=lines, node3=lines).disturbances
+    assert (loss.cause, loss.nodes, loss.seconds) == (DisturbanceCause.PAUSE_OR_NETWORK, (), 4.15)
+
+
+def test_node_that_logs_nothing_has_stopped_responding() -> None:
+    lines = [(500.0, formed("1.a")), (100.0, LOST), (95.6, formed("1.e", " left: 3"))]
+    loss, absence = past_of(node1=lines, node2=lines, node3=lines[:1]).disturbances
+    assert (loss.cause, loss.nodes) == (DisturbanceCause.NO_RESPONSE, ("node3",))
+    assert (absence.kind, absence.nodes, absence.seconds) == (DisturbanceKind.ABSENCE, ("node3",), None)
+    assert not absence.is_planned
+
+
+def test_survivor_of_two_dead_nodes_is_not_blamed() -> None:
+    links = [(102.0, f"[KNET  ] link: host: {host} link: {link} is down") for host in (2, 3) for link in (0, 1)]
+    past = past_of(node1=[(500.0, formed("1.a")), *links, (100.0, LOST), (95.6, formed("1.e", " left: 2 3"))])
+    assert [(item.cause, item.nodes) for item in past.disturbances] == [
+        (DisturbanceCause.NO_RESPONSE, ("node2", "node3")),
+        (None, ("node2",)),
+        (None, ("node3",)),
+    ]
+
+
+@pytest.mark.parametrize("delay", [0.5, 1.8, 2.6])
+@pytest.mark.parametrize("change", [" joined: 1 left: 1", " left: 1"])
+def test_node_that_gives_up_first_does_not_make_the_others_absent(delay: float, change: str) -> None:
+    own = [(500.0, formed("1.a")), (100.0, LOST), (95.6, formed("1.e", " left: 2 3"))]
+    others = [own[0], (97.4, LOST), (95.6 - delay, formed("2.12", change))]
+    past = past_of(node1=own, node2=others, node3=others)
+    assert [item.nodes for item in past.disturbances if item.kind is DisturbanceKind.ABSENCE] == [("node1",)]
+
+
+def test_orderly_restart_is_planned_and_its_gap_is_not_observed() -> None:
+    others = [(100.0, formed("1.e", " left: 3")), (40.0, formed("1.12", " joined: 3"))]
+    past = past_of(node1=others, node2=others, node3=[(100.2, STOPPING), (40.1, formed("3.f", " joined: 3"))])
+    (absence,) = past.disturbances
+    assert (absence.kind, absence.seconds, absence.is_planned) == (DisturbanceKind.ABSENCE, 60.0, True)
+    assert past.observed["node3"] == (Period(NOW - 3600, NOW - 100.2), Period(NOW - 40.1, NOW))
+
+
+def test_log_that_is_switched_off_observes_nothing() -> None:
+    views = tuple(replace(view, settings={**view.settings, "logging.to_syslog": "no"}) for view in RING.nodes)
+    ring = replace(RING, nodes=views)
+    stability = assess(ring, {}, past_of(ring, node1=[], node2=[], node3=[]), NOW)
+    assert (stability.observed, stability.unread) == ((), NAMES)
+
+
+def test_flood_of_lines_shortens_the_observed_period() -> None:
+    log = node_log("node1", "", NOW, end=f"cut {NOW - 90:.6f} node1 corosync[7]: [TOTEM ] Retransmit List: 1a")
+    assert (log.since, log.until) == (NOW - 90, NOW)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        f"first \ncomplete\nclock {NOW} 5.0",  # the user cannot read the journal
+        f"first {NOW - 5:.6f} node1 systemd[1]: Started.\nclock {NOW} 5.0",
+        f"first {NOW - 5:.6f} node1 systemd[1]: Started.\ncomplete\nclock nan inf",
+    ],
+)
+def test_incomplete_output_is_not_taken_for_a_calm_hour(text: str) -> None:
+    assert parse_ring_log("node1", text, 3600, NOW, NOW) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "load"),
+    [
+        ("640 0 12 - 3", NodeLoad(0.64, 0, 12, None, 3)),
+        (f"{3 * 2**32 + 640} - - - -", NodeLoad(0.64)),  # corosync's issue 761
+        ("- 101 -4 x 0", NodeLoad(io=0)),
+        ("640", None),
+    ],
+)
+def test_load_line(text: str, load: NodeLoad | None) -> None:
+    assert parse_load(text) == load

@@ -1,0 +1,47 @@
+"""The sentence that tells a failover while it happens."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.monitor.model import Ring, RunningOperation
+from corotui.monitor.overview.failover import describe_failover
+from corotui.stack.pacemaker.awaited import FENCING
+from tests.support import overviews
+from tests.support.states import NOW
+
+PROMOTING = (RunningOperation("promote", "node1", "pgsql", 30.0, NOW - 2),)
+
+
+def changed(ring: Ring, **fields: object) -> Ring:
+    return replace(ring, pacemaker=replace(ring.pacemaker, **fields))
+
+
+FENCING_NODE = overviews.fencing().ring
+CASES = {
+    "fencing": (
+        FENCING_NODE,
+        "node3 was lost; fencing with ipmi, 4 s of 60 s; then pgsql will be promoted on node1.",
+    ),
+    "opened meanwhile": (
+        replace(FENCING_NODE, operations=(RunningOperation(FENCING, "node3", "", 60.0),), scheduler=None),
+        "node3 was lost; fencing with ipmi, timeout 60 s.",
+    ),
+    "no quorum": (changed(FENCING_NODE, quorate=False), "node3 was lost; Pacemaker is waiting for quorum."),
+    "no device": (
+        replace(FENCING_NODE, cib=replace(FENCING_NODE.cib, devices=()), scheduler=None),
+        "node3 was lost; waiting for a way to fence node3.",
+    ),
+    "promoting": (
+        replace(overviews.failover().ring, operations=PROMOTING),
+        "Pacemaker is promoting pgsql on node1, 2 s of 30 s.",
+    ),
+    "service is up": (replace(overviews.database().ring, operations=PROMOTING), ""),
+}
+
+
+@pytest.mark.parametrize(("ring", "sentence"), CASES.values(), ids=CASES)
+def test_sentence(ring: Ring, sentence: str) -> None:
+    assert describe_failover(ring, NOW) == sentence

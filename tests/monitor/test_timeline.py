@@ -1,0 +1,114 @@
+"""The timeline's cells, and the past in the history."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from corotui.console.render.layout import plain_text
+from corotui.console.render.timeline import render_timeline, timeline_cells
+from corotui.directory.directory import Directory
+from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched, stored_past, stored_readings
+from corotui.monitor.stability.model import (
+    WEEK,
+    Disturbance,
+    DisturbanceKind,
+    Period,
+    RingPast,
+    ServiceTransition,
+)
+from corotui.monitor.stability.timeline import Axis, Mark, make_axis, make_timeline
+from tests.support.stability import failed_link, generated_past, paused
+
+NAMES = ("node1", "node2", "node3")
+OBSERVED = dict.fromkeys(NAMES, (Period(0, 600),))
+_LETTERS = dict(zip(Mark, ".-p!oX", strict=True))
+
+
+def lanes(past: RingPast) -> dict[str, str]:
+    """Return ten cells of one minute for each lane."""
+    timeline = make_timeline(past, NAMES, (0, 1), Axis(0, 60, 10), 599)
+    return {lane.name: "".join(map(_LETTERS.get, lane.marks)) for lane in timeline.lanes}
+
+
+def test_disturbance_marks_only_the_lane_that_is_behind_it() -> None:
+    past = RingPast(
+        (*paused("node2", 70), failed_link("node3", 1, 200, 100), failed_link("node1", 0, 500, None)), OBSERVED
+    )
+    assert lanes(past) == {
+        "node1": "----------",
+        "node2": "-X--------",
+        "node3": "----------",
+        "link 0": "--------oo",
+        "link 1": "---ooo----",
+    }
+
+
+def test_partly_observed_cell_is_not_calm() -> None:
+    found = lanes(RingPast(observed={"node1": (Period(90, 200), Period(400, 599))}))
+    assert (found["node1"], found["node2"], found["link 0"]) == ("..-....---", "..........", "..-....---")
+
+
+def test_service_is_known_only_while_it_was_monitored() -> None:
+    changes = (
+        ServiceTransition(0, "db", "up", "node1"),
+        ServiceTransition(130, "db", "down"),
+        ServiceTransition(430, "db", "up", "node1"),
+        ServiceTransition(500, "db", "up", "node2"),
+    )
+    past = RingPast(services=changes, watched=(Period(0, 170), Period(430, 599)))
+    assert lanes(past)["db"] == "--o.....p-"
+
+
+@pytest.mark.parametrize(("width", "height"), [(40, 5), (80, 9), (80, 14), (160, 30), (400, 60)])
+def test_sixteen_nodes_fit_and_the_disturbed_one_keeps_its_lane(width: int, height: int) -> None:
+    nodes = tuple(f"node{number}" for number in range(1, 17))
+    past = replace(generated_past(nodes, 9000, 3600, faults=0), disturbances=paused("node14", 8000))
+    timeline = make_timeline(past, nodes, (0, 1), make_axis(9000, 3600, timeline_cells(width)), 9000)
+    lines = plain_text(render_timeline(timeline, height, 9000)).splitlines()
+    assert len(lines) <= height
+    assert max(map(len, lines)) <= width
+    assert [line.split()[0] for line in lines if "✗" in line] == ["node14"]
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> Directory:
+    return Directory.create(tmp_path / "db", "db")
+
+
+def write(directory: Directory, *pasts: RingPast) -> None:
+    """Each past is written by another process."""
+    for past in pasts:
+        with RingHistory(directory) as history:
+            history.write(HistoryEntry(Watched(0, 600), past=past))
+
+
+def test_past_is_stored_once_however_many_monitors_write_it(directory: Directory) -> None:
+    past = generated_past(NAMES, 3700, 3600, faults=6)
+    shifted = tuple(replace(item, at=item.at + 0.3) for item in past.disturbances)
+    write(directory, replace(past, disturbances=shifted), past, past)
+    stored = stored_past(directory, 0, 3700, 10)
+    assert (stored.disturbances, stored.services, stored.observed) == (past.disturbances, past.services, past.observed)
+    assert stored_readings(directory, Period(0, 3700)) == list(past.readings)
+
+
+def test_coarse_reading_keeps_the_longest_wait(directory: Directory) -> None:
+    past = generated_past(NAMES, 3600, 3600, faults=0)
+    write(directory, past)
+    (reading,) = stored_past(directory, 0, 3600, WEEK).readings
+    assert reading.wait == max(item.wait for item in past.readings)
+
+
+def test_loss_outlives_the_journal_that_a_reboot_has_erased(directory: Directory) -> None:
+    known = paused("node2", 100)
+    vague = Disturbance(DisturbanceKind.TOKEN_LOST, known[1].at, 5.7)
+    write(directory, RingPast(known, OBSERVED), RingPast((vague,), OBSERVED), RingPast((), OBSERVED))
+    assert stored_past(directory, 0, 600, 10).disturbances == known
+
+
+def test_late_token_is_replaced_by_the_loss_that_it_became(directory: Directory) -> None:
+    late = Disturbance(DisturbanceKind.TOKEN_LATE, 102.7, 2.74)
+    write(directory, RingPast((late,), OBSERVED), RingPast(paused("node2", 100), OBSERVED))
+    assert stored_past(directory, 0, 600, 10).disturbances == paused("node2", 100)
