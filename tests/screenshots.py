@@ -4,10 +4,11 @@
     python -m tests.screenshots --only list      # the list of clusters, which needs no nodes
     python -m tests.screenshots --only overview --name NAME   # on a formed `practice up --postgresql` cluster
     python -m tests.screenshots --only reboot --name NAME     # the same
+    python -m tests.screenshots --only timeline --name NAME   # the same, with --links 2; best after `watch --record`
 
 The part "setup" starts three bare nodes with two links, builds a cluster from source by keys, blocks a node's firewall
-and runs the doctor. The parts "overview" and "reboot" start replicated PostgreSQL, and isolate its primary or reboot
-its nodes. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
+and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
+reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
@@ -41,6 +42,7 @@ from corotui.console.terminal.app import ConsoleApp
 from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.health import HealthKind
+from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import make_overview
 from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster
@@ -51,6 +53,7 @@ from tests.support import console_states
 from tests.support.nodes.postgresql import Database, output_of
 from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_directory
 from tests.support.nodes.release_archives import local_mirror, rows_below_default
+from tests.support.nodes.ring_faults import RingFault
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -104,6 +107,11 @@ class Camera:
         """The text in the editor."""
         return self._app.screen.query_one(Editor).text
 
+    @property
+    def screen(self) -> str:
+        """The text on the screen."""
+        return "\n".join(line.text for line in self._app.frame())
+
     async def take_wide(self, name: str) -> None:
         """Save the screen at the large size as an SVG."""
         await self._pilot.resize_terminal(*WIDE)
@@ -116,17 +124,18 @@ class Camera:
         await self.take(name)
         await self.take_wide(f"{name}-wide")
 
-    async def take_still(self, name: str) -> None:
-        """Stop the monitoring, and save the state of this moment at both sizes and in the light theme."""
+    async def take_still(self, name: str, looks: tuple[str, ...]) -> None:
+        """Stop the monitoring, and save this moment at both sizes, also with the looks "light" or "ascii"."""
         self._session.background.cancel_watch("ring")
         now = time.time()
-        self._app.style_context.now = lambda: now
-        await self.take_both(name)
-        self._app.use_theme("light")
-        await self._pilot.pause(1)
-        await self.take(f"{name}-light")
-        self._app.use_theme("dark")
-        self._app.style_context.now = time.time
+        style = self._app.style_context
+        style.now = lambda: now
+        for look in (*looks, ""):
+            style.ascii = look == "ascii"
+            self._app.use_theme("light" if look == "light" else "dark")
+            await self._pilot.pause(1)
+            await self.take_both(f"{name}-{look}".rstrip("-"))
+        style.now = time.time
         self._session.watch_ring()
 
     async def take(self, name: str) -> None:
@@ -291,8 +300,26 @@ async def take_overview(camera: Camera, database: Database) -> None:
     output_of(database.practice, standby, f"{psql} 'SELECT pg_wal_replay_resume()'")
     await camera.until(lambda state: _troubles(state) == set())
     practice.inject("security-group", database.primary(), name=database.practice.name)
-    await camera.until(lambda state: HealthKind.NO_PRIMARY in (_troubles(state) or ()))
-    await camera.take_still("overview-failover")
+    await camera.until(lambda state: state.ring is not None and "; then " in describe_failover(state.ring, time.time()))
+    await camera.take_still("overview-failover", looks=("light",))
+
+
+async def take_timeline(camera: Camera, database: Database) -> None:
+    """Take the timeline after a link failure and a pause during a job, and the cursor at the lost token."""
+    await camera.until(lambda state: _troubles(state) is not None)
+    await camera.press("2")
+    standby = database.standbys()[-1]
+    await asyncio.to_thread(RingFault("link-failure", database.primary(), 45, link=1).cause, database.practice)
+    output_of(database.practice, standby, "systemd-run -q -u db-backup -p Type=oneshot --no-block sleep 40")
+    await asyncio.sleep(20)
+    await asyncio.to_thread(RingFault("pause", standby, 4).cause, database.practice)
+    await asyncio.sleep(45)
+    await camera.take_still("timeline", looks=("light", "ascii"))
+    await camera.press("less_than_sign")
+    while "the token was lost" not in camera.screen.partition("▲")[2].splitlines()[1]:
+        await camera.press("less_than_sign")
+    await asyncio.sleep(3)
+    await camera.take_wide("timeline-cursor")
 
 
 def _is_second_node_down(state: WorkflowState) -> bool:
@@ -357,8 +384,12 @@ async def run_fencing(folder: Path) -> None:
         practice.down(cluster.name)
 
 
-async def run_on_database(take: Callable[[Camera, Database], Awaitable[None]], folder: Path, name: str) -> None:
-    cluster = load_running(name).to_practice() if name else practice.up("db", practice.Shape(postgresql=True))
+async def run_on_database(
+    take: Callable[[Camera, Database], Awaitable[None]], folder: Path, name: str, links: int = 1
+) -> None:
+    cluster = (
+        load_running(name).to_practice() if name else practice.up("db", practice.Shape(links=links, postgresql=True))
+    )
     try:
         if not name:
             words = ("-m", "corotui", "apply", cluster.directory, "--yes")
@@ -377,7 +408,7 @@ async def main() -> int:
     """Take the screenshots."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
-    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "list"))
+    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "timeline", "list"))
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
     arguments.folder.mkdir(exist_ok=True)
@@ -389,6 +420,8 @@ async def main() -> int:
         await run_on_database(take_overview, arguments.folder, arguments.name)
     if arguments.only in (None, "reboot"):
         await run_on_database(take_reboot, arguments.folder, arguments.name)
+    if arguments.only in (None, "timeline"):
+        await run_on_database(take_timeline, arguments.folder, arguments.name, links=2)
     if arguments.only in (None, "list"):
         await take_list(arguments.folder)
     return 0

@@ -7,10 +7,14 @@ import time
 from collections.abc import Callable
 from dataclasses import field
 from enum import StrEnum
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding
+
+CANCELLED: Final = "stopped by corotui"
+"""The error of a command whose result was no longer needed."""
 
 
 class Purpose(StrEnum):

@@ -12,6 +12,7 @@ from typing import Literal
 
 from corotui.classes import dataclass
 from corotui.cluster.events import (
+    CANCELLED,
     CommandEnded,
     CommandOutput,
     CommandStarted,
@@ -206,7 +207,7 @@ class ActivityLog:
             return
         entry.running.discard(run)
         entry.seconds = max(entry.seconds or 0.0, event.seconds)
-        if event.exit_code != 0:
+        if event.exit_code != 0 and not (entry.is_summary and event.error == CANCELLED):
             outcome = event.error or ("interrupted" if event.exit_code is None else f"returned {event.exit_code}")
             entry.failures[event.node] = outcome
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -16,7 +17,7 @@ from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.history.past import merged_past
 from corotui.monitor.history.store import stored_past
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import WEEK, Disturbance, DisturbanceCause, DisturbanceKind, Period, RingPast
 from corotui.monitor.stability.observation import describe_observation
 from corotui.monitor.stability.text import describe_disturbance
@@ -42,6 +43,7 @@ class TimelineView:
         self._loaded: tuple[float, Axis] | None = None
         self._merged: tuple[RingPast, RingPast, RingPast] = (_NOTHING, _NOTHING, _NOTHING)
         self._built: tuple[RingPast, Timeline] | None = None
+        self._events: list[RingEvent] = []  # at the cursor
         self._activity: list[str] = []
 
     @property
@@ -107,9 +109,11 @@ class TimelineView:
             return max((time for time in times if time < at), default=None)
         return min((time for time in times if time > at), default=None)
 
-    def select(self, at: float | None) -> None:
-        """Move the cursor, and read what the machines were doing at that moment."""
+    def select(self, at: float | None, stored: Sequence[RingEvent] = ()) -> None:
+        """Move the cursor, and read what the machines were doing then. `stored` are events from the history."""
         self.cursor = at
+        self._events = [event for event in self._console.state.ring_events if event.at == at]
+        self._events = self._events or [event for event in stored if event.at == at]
         self._activity = []
         self._console.background.cancel_watch("activity")
         if at is not None and (stall := self._stall(at)):
@@ -130,8 +134,8 @@ class TimelineView:
             if item.kind in (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE):
                 may_be_frozen = item.node is not None and item.cause is not DisturbanceCause.NETWORK
                 return nodes, Period(at - timeout, at), may_be_frozen
-        for event in self._console.state.ring_events:
-            if event.at == at and event.kind is EventKind.RESOURCE_FAILED and event.node in names:
+        for event in self._events:
+            if event.kind is EventKind.RESOURCE_FAILED and event.node in names:
                 return (str(event.node),), Period(at - _FAILED_ACTION, at), False
         return None
 
@@ -150,7 +154,7 @@ class TimelineView:
             (Severity.INFO if item.is_planned else Severity.WARNING, describe_disturbance(item))
             for item in self._selected(at)
         ]
-        described += [(event.severity, event.wording) for event in self._console.state.ring_events if event.at == at]
+        described += [(event.severity, event.wording) for event in self._events]
         rows = []
         for severity, wording in described:
             first = StyledLine(faint(f"{format_clock(at)} "), mark(severity))

@@ -27,7 +27,7 @@ from typing import Any
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command as command_line
-from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, EventSink, Purpose
+from corotui.cluster.events import CANCELLED, CommandEnded, CommandOutput, CommandStarted, EventSink, Purpose
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import bounded_text, one_line
@@ -201,7 +201,7 @@ class CommandReporter:
         """The command as shown to the operator."""
         self.exit_code: int | None = None
         """The command's exit code, or None if the command has not exited yet or was killed by a signal."""
-        self.error = "stopped by corotui"
+        self.error = CANCELLED
         """Why the command was interrupted. Empty if it exited normally."""
         text = f"{without_sentinels(command)}\n{script}".encode("utf-8", "replace")
         report(

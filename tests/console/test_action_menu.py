@@ -58,7 +58,7 @@ async def test_footer_of_the_overview_has_the_keys_of_the_selected_row() -> None
     async with console(overviews.database()) as ui:
         assert [hint.split()[0] for hint in ui.lines[-1].strip().split("   ")] == ["↵", "S", "M", "C", ".", "?"]
         await ui.press("down", "down", "down")
-        assert "m move" in ui.lines[-1]
+        assert "m switch over" in ui.lines[-1]
         assert "S standby" not in ui.lines[-1]
 
 

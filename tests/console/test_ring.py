@@ -138,6 +138,8 @@ async def test_cursor_selects_a_token_loss_and_enter_opens_its_incident(director
         assert next(line for line in ui.lines if "▲" in line).index("▲") == lane.index("✗")
         await ui.press("enter")
         assert ui.pane.heading == "Incidents"
+        await ui.press("escape")
+        assert ui.pane.heading == "Ring"
 
 
 def test_no_state_is_shown_for_a_time_before_the_first_sample(directory: Directory) -> None:
@@ -198,7 +200,7 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
     async with ring_screen(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as ui:
         await ui.press("down", "enter")
         await ui.until(lambda: "█" in ui.words)
-        assert "▇▇" in ui.words  # 40 % lost
+        assert "▁ ▇▁" in ui.words  # 40 % lost
         await ui.press("c")
         await ui.until(lambda: "hour" in ui.words)
 

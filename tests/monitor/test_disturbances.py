@@ -26,7 +26,7 @@ LOST = "[TOTEM ] A processor failed, forming new configuration: token timed out 
 STOPPING = "[MAIN  ] Node was shut down by a signal"
 
 
-def recorded_past(nodes: tuple[str, ...] = NAMES, ahead: float = 0.0) -> RingPast:
+def recorded_past(nodes: tuple[str, ...] = NAMES, ahead: float = 0.0, ring: Ring = RING) -> RingPast:
     """The clock of node2 is `ahead`."""
     now = series()["faults"][-1]["ended"] + 10
     logs = {}
@@ -36,7 +36,7 @@ def recorded_past(nodes: tuple[str, ...] = NAMES, ahead: float = 0.0) -> RingPas
         text = "\n".join(f"{float(at) + shift:.6f} {rest}" for at, _, rest in lines)
         text = re.sub(r"(?<=\(@)\d+", lambda stamp, shift=shift: str(int(stamp[0]) + int(shift * 1000)), text)
         logs[node] = node_log(node, text, now, ahead=shift)
-    return logged_past(RING, logs)
+    return logged_past(ring, logs)
 
 
 def results(past: RingPast) -> Counter[str]:
@@ -88,6 +88,13 @@ def test_missing_logs_make_the_answer_vaguer_but_not_wrong(nodes: tuple[str, ...
     ]
     assert results(RingPast(tuple(claims)))["wrong"] == 0
     assert 0 < len(losses(past)) <= len(series()["losses"])
+
+
+def test_longer_timeout_does_not_change_the_past() -> None:
+    longer = {"runtime.config.totem.token": "30000"}
+    ring = replace(RING, nodes=tuple(replace(view, settings=view.settings | longer) for view in RING.nodes))
+    assert losses(recorded_past(ring=ring)) == losses(recorded_past())
+    assert results(recorded_past(ring=ring))["wrong"] == 0
 
 
 def test_short_loss_without_further_evidence_is_pause_or_network() -> None:

@@ -19,8 +19,22 @@ def changed(ring: Ring, **fields: object) -> Ring:
     return replace(ring, pacemaker=replace(ring.pacemaker, **fields))
 
 
+def without_links_to(node: str) -> Ring:
+    ring = overviews.database().ring
+    timers = {"runtime.config.totem.token": "3650", "runtime.config.totem.consensus": "4380"}
+    views = []
+    for view in ring.nodes:
+        links = tuple(replace(link, connected=node not in (link.peer, view.name)) for link in view.links)
+        views.append(replace(view, links=links, settings=timers))
+    return replace(ring, nodes=tuple(views))
+
+
 FENCING_NODE = overviews.fencing().ring
 CASES = {
+    "not lost yet": (
+        without_links_to("node2"),
+        "All links to node2 are down; corosync waits up to 8 s before a failover can begin.",
+    ),
     "fencing": (
         FENCING_NODE,
         "node3 was lost; fencing with ipmi, 4 s of 60 s; then pgsql will be promoted on node1.",

@@ -46,6 +46,11 @@ def test_disturbance_marks_only_the_lane_that_is_behind_it() -> None:
     }
 
 
+def test_link_is_not_calm_while_only_one_node_is_left() -> None:
+    lost = [Disturbance(DisturbanceKind.ABSENCE, at, 200, (node,)) for at, node in ((70, "node2"), (190, "node3"))]
+    assert lanes(RingPast(tuple(lost), OBSERVED))["link 0"] == "---..-----"
+
+
 def test_partly_observed_cell_is_not_calm() -> None:
     found = lanes(RingPast(observed={"node1": (Period(90, 200), Period(400, 599))}))
     assert (found["node1"], found["node2"], found["link 0"]) == ("..-....---", "..........", "..-....---")

@@ -208,7 +208,7 @@ def _print_changes(
             out.lines([day, *(event_line(change, out) for change in daily_changes)])
     else:
         out.info(f"No events were recorded since {format_datetime(since)}.")
-    if unmonitored and unmonitored[-1].fields.until is None and not (args.read_logs or args.csv or out.json):
+    if unmonitored and not (args.read_logs or args.csv or out.json):
         out.info(_READ_LOGS_HINT)
 
 
@@ -248,4 +248,4 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 
 def event_line(event: RingEvent, out: Output) -> str:
     """Format an event as one line that starts with the time of day."""
-    return f"{format_clock(event.at)} {out.mark(event.severity)} {event.text:<34} {event.detail}".rstrip()
+    return f"{format_clock(event.at)} {out.mark(event.severity)} {event.text:<33}  {event.detail}".rstrip()

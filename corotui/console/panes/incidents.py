@@ -14,6 +14,7 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
+from corotui.console.navigation import ExtraPane
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.incidents import render_coverage, render_incident, render_log_lines, timeline_heading
 from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
@@ -43,6 +44,7 @@ class IncidentsPane(QueryPane):
         self._days = _PERIODS[0]
         self._chosen: tuple[float, tuple[str, ...]] | None = None  # start and nodes, which survive a refresh
         self._wanted: tuple[float, IncidentReport | None] | None = None  # a time, and the report that is too old for it
+        self._opened_from: ExtraPane | None = None
         self._page: tuple[Incident, int, list[Row]] | None = None
         # The line below the title repeats the node names once they have scrolled out of view.
         self.title_line.styles.height = 1
@@ -97,6 +99,7 @@ class IncidentsPane(QueryPane):
         at = self.console.incident_at
         self.console.incident_at = None
         self._wanted = None if at is None else (at, self.state.incidents)
+        self._opened_from = None if at is None else "ring"
 
     def _choose_at(self, at: float) -> None:
         self._wanted = None
@@ -150,7 +153,7 @@ class IncidentsPane(QueryPane):
                 f"search the last {other} days",
                 self.console.refusal(changes=False),
             ),
-            KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+            KeyBinding("escape", "back", partial(self.console.show_extra_pane, self._opened_from)),
         )
 
     def _refresh_key(self) -> KeyBinding:

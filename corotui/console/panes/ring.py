@@ -233,7 +233,7 @@ class RingPane(ClusterPane):
 
     def summary(self, state: WorkflowState) -> str:
         if self._log_of is not None:
-            return f"{self._log_of or 'all nodes'}, newest first, in this machine's time"
+            return f"the log of {self._log_of or 'all nodes'} is newest first, in this machine's time"
         return "past state" if self._is_past else ""  # the header always shows the present
 
     def _selected_node(self) -> str:
@@ -325,7 +325,7 @@ class RingPane(ClusterPane):
                 self.console.show_message("There are no more events.")
                 return
             self._past = await asyncio.to_thread(load_past_ring, directory, at, now)
-            self._timeline.select(at)
+            self._timeline.select(at, self._past.events if self._past else ())
         self._log_of = None
         self.console.request_frame()
 

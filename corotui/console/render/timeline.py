@@ -18,7 +18,7 @@ _SCALE = 8  # cells of the figure beside a graph
 _LABEL = _NAME + _SCALE + 1
 _MIN_CELLS = 12
 _MAX_CELLS = 300  # each cell of an hour then still has a reading
-_TICKS = (300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 7 * 86400, 28 * 86400)  # seconds
+_TICKS = (300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 28 * 86400)
 _TICK_WIDTH = 11
 _MARKS: dict[Mark, tuple[str, StyleName, str]] = {
     Mark.CALM: ("━", "accent", "calm"),

@@ -30,7 +30,7 @@ _SCRIPT = FramedScript(read_script("corotui.monitor.stability", "activity.sh"), 
 _STARTING = "7d4958e842da4a758f6c1cdc7b36dcc5"
 _STARTED = "39f53479d3a045ac8e11786248231fbf"
 _BOOTED = "b07a249cd024414a82dd00cd181378ff"
-_NO_JOB = regex(r"corosync|pacemaker|sbd|dlm|user@|user-runtime-dir@|ssh|getty@|systemd-")
+_NO_JOB = regex(r"corosync|pacemaker|sbd|dlm|dbus|polkit|user@|user-runtime-dir@|ssh|getty@|systemd-")
 _CRON_COMMAND = regex(r"\(\S+\) (CMD|CMDEND) \((.*?)\)?")
 _NOT_QUOTED = regex(r"corosync|\(?systemd.*|sudo|su|runuser|sshd.*|CROND?")
 """Their lines are shown elsewhere, are about logins, or have command lines."""

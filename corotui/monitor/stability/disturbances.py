@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
@@ -30,13 +30,13 @@ def find_disturbances(lines: RingLines) -> tuple[Disturbance, ...]:
     return tuple(sorted((*marked, *absences), key=lambda item: item.at))
 
 
-def _simultaneous(events: Iterable[LogEvent], seconds: float) -> Iterator[list[LogEvent]]:
-    """Yield the groups of events that are within some seconds of their first. No node logs an event twice."""
+def _simultaneous(events: Iterable[LogEvent], seconds: Callable[[float], float]) -> Iterator[list[LogEvent]]:
+    """Yield the groups of events that are within `seconds(at)` of their first. No node logs an event twice."""
     group: list[LogEvent] = []
     seen: set[object] = set()
     for event in events:
         key = (event.node, event.node_id, event.link)
-        if group and (event.at - group[0].at > seconds or key in seen):
+        if group and (event.at - group[0].at > seconds(event.at) or key in seen):
             yield group
             group = []
             seen = set()
@@ -71,26 +71,29 @@ def _is_same_loss(lines: RingLines, first: LogEvent, other: LogEvent) -> bool:
         return True
     pauses = lines.find(LogKind.PAUSE, other.at - _SLACK, other.at + _SLACK, other.node)
     paused_at = min((pause.at - (pause.seconds or 0.0) for pause in pauses), default=other.at)
-    return paused_at - first.at < lines.timeout
+    return paused_at - first.at < lines.timeout(first.at)
 
 
 def _loss(lines: RingLines, group: Sequence[LogEvent]) -> Disturbance:
     first = group[0]
-    since = first.at - (first.seconds or lines.timeout)
+    timeout = lines.timeout(first.at)
+    since = first.at - timeout
     formed = lines.after(LogKind.MEMBERSHIP, first)
     if formed is not None and any(lines.name(node_id) == first.node for node_id in formed.joined):
         formed = None  # this membership is from the next start of corosync
-    loss = Disturbance(DisturbanceKind.TOKEN_LOST, first.at, None if formed is None else round(formed.at - since, 2))
+    seconds = None if formed is None else round(formed.at - since, 2)
+    loss = Disturbance(DisturbanceKind.TOKEN_LOST, first.at, seconds, timeout=lines.known_timeout(first.at))
     until = first.at + _SLACK if formed is None else formed.at
     memberships = lines.find(LogKind.MEMBERSHIP, first.at, until + _SLACK)
-    failures = lines.find(LogKind.LINK_DOWN, since - _SLACK / 2, min(until, first.at + lines.timeout))
+    failures = lines.find(LogKind.LINK_DOWN, since - _SLACK / 2, min(until, first.at + timeout))
     return with_suspects(lines, loss, since, failures, departed_nodes(lines, memberships))
 
 
 def _is_during_loss(lines: RingLines, at: float, losses: Sequence[Disturbance]) -> bool:
     for loss in losses:
-        since = loss.at - lines.timeout
-        if since - _SLACK <= at <= since + (loss.seconds or 3 * lines.timeout) + _SLACK / 2:
+        timeout = loss.timeout or lines.timeout(loss.at)
+        since = loss.at - timeout
+        if since - _SLACK <= at <= since + (loss.seconds or 3 * timeout) + _SLACK / 2:
             return True
     return False
 
@@ -106,7 +109,8 @@ def _late_tokens(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Di
             waits.append([event])
     for wait in waits:
         since = wait[0].at - (wait[0].seconds or 0.0)
-        late = Disturbance(DisturbanceKind.TOKEN_LATE, wait[0].at, max(event.seconds or 0.0 for event in wait))
+        seconds = max(event.seconds or 0.0 for event in wait)
+        late = Disturbance(DisturbanceKind.TOKEN_LATE, wait[0].at, seconds, timeout=lines.known_timeout(wait[0].at))
         yield with_suspects(lines, late, since, lines.find(LogKind.LINK_DOWN, since, wait[-1].at + _SLACK))
 
 
@@ -136,7 +140,7 @@ def _bursts(lines: RingLines) -> Iterator[Disturbance]:
 def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
     departures = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
     absent_until: dict[str, float] = {}
-    for group in _simultaneous(departures, 2 * _SLACK):
+    for group in _simultaneous(departures, lambda _: 2 * _SLACK):
         at = group[0].at
         is_orderly = not _is_during_loss(lines, at, losses)
         for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
@@ -144,7 +148,7 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
                 continue
             joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
-            absent_until[node] = at + (lines.timeout if seconds is None else seconds)
+            absent_until[node] = at + (lines.timeout(at) if seconds is None else seconds)
             is_planned = is_orderly or _is_tested(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
 
@@ -153,9 +157,10 @@ def _cut_off_witness(lines: RingLines, memberships: Sequence[LogEvent]) -> tuple
     """Return a node that has given up the others before they gave it up. They then log that it has left and joined."""
     first = memberships[0]
     others = set(map(lines.name, first.left))
-    if len(others) < 2 or paused_nodes(lines, first.at - lines.timeout, first.at):
+    timeout = lines.timeout(first.at)
+    if len(others) < 2 or paused_nodes(lines, first.at - timeout, first.at):
         return ()
-    for event in lines.find(LogKind.MEMBERSHIP, first.at, first.at + 2 * lines.timeout):
+    for event in lines.find(LogKind.MEMBERSHIP, first.at, first.at + 2 * timeout):
         if event.node in others and list(map(lines.name, event.left)) == [first.node]:
             return (first.node,)
     return ()
@@ -170,9 +175,9 @@ def _link_failures(
 ) -> Iterator[Disturbance]:
     """Yield the failures that are not the effect of a pause, a lost node or a stop."""
     failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
-    for group in _simultaneous(failures, lines.timeout / 2 + _SLACK):
+    for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + _SLACK):
         at = group[0].at
-        if paused_nodes(lines, at - lines.timeout / 2, at):
+        if paused_nodes(lines, at - lines.timeout(at) / 2, at):
             continue
         ends = [_recovery(lines, event) for event in group]
         seconds = None if inf in ends else round(max(ends) - at, 2)
@@ -192,12 +197,13 @@ def _recovery(lines: RingLines, failure: LogEvent) -> float:
 
 def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[Disturbance]) -> bool:
     ends = lines.path(failure)[1:]
+    timeout = lines.timeout(failure.at)
     for absence in absences:
         # A lost node's links go down before the token and the consensus time out.
-        since = absence.at - 3 * lines.timeout
+        since = absence.at - 3 * timeout
         if absence.node in ends and since <= failure.at <= absence.at + (absence.seconds or inf) + _SLACK:
             return True
-    stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - lines.timeout - _SLACK, failure.at + _SLACK)
+    stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - _SLACK, failure.at + _SLACK)
     return any(stop.node in ends for stop in stops)
 
 
@@ -207,7 +213,7 @@ def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[D
 def _is_planned(lines: RingLines, item: Disturbance) -> bool:
     if item.kind is DisturbanceKind.PAUSE or item.cause is DisturbanceCause.PAUSE:
         return False
-    since = item.at - lines.timeout - 2 * _SLACK
+    since = item.at - lines.timeout(item.at) - 2 * _SLACK
     for stop in lines.find(LogKind.COROSYNC_STOPPING, since, item.at):
         if not item.nodes or stop.node in item.nodes:
             return True
@@ -223,7 +229,7 @@ def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
     """True shortly after a failover test has announced a fault. Pacemaker's name for a node may have a domain."""
     short_names = {node.partition(".")[0] for node in nodes}
     known = {name.partition(".")[0] for name in lines.setup.names.values()}
-    for test in lines.find(LogKind.FAILOVER_TEST, at - 3 * lines.timeout - _TEST_FAULT, at):
+    for test in lines.find(LogKind.FAILOVER_TEST, at - 3 * lines.timeout(at) - _TEST_FAULT, at):
         target = test.target.partition(".")[0]
         if test.action in _TESTS_OF_NODES and (not nodes or target in short_names or target not in known):
             return True

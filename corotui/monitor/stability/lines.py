@@ -19,6 +19,7 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 _USUAL_TIMEOUT = 3.0  # seconds; the default since corosync 3.1
+_NEAR = 90.0  # seconds around a loss for which its timeout is assumed
 _AT = attrgetter("at")
 
 
@@ -61,7 +62,6 @@ class RingLines:
 
     def __init__(self, logs: Iterable[NodeLog], setup: RingSetup) -> None:
         self.setup = setup
-        self.timeout = setup.timers.timeout or _USUAL_TIMEOUT
         self._events: dict[tuple[LogKind | None, str], list[LogEvent]] = defaultdict(list)
         for event in sorted((event for log in logs for event in log.events), key=_AT):
             for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
@@ -71,6 +71,19 @@ class RingLines:
         """Return the events of a kind, oldest first. With a node, the kind None selects all of its events."""
         events = self._events.get((kind, node), [])
         return events[bisect_left(events, since, key=_AT) : bisect_right(events, until, key=_AT)]
+
+    def known_timeout(self, at: float) -> float | None:
+        """Return the token timeout at a time, or None if it was not logged then and may have been changed since."""
+        logged = [event for event in self.find(LogKind.TOKEN_LOST, at - _NEAR, at + _NEAR) if event.seconds]
+        if logged:
+            return min(logged, key=lambda event: abs(event.at - at)).seconds
+        if self.find(LogKind.CONFIG_RELOAD, at) or self.find(LogKind.COROSYNC_STOPPING, at):
+            return None
+        return self.setup.timers.timeout
+
+    def timeout(self, at: float) -> float:
+        """Return the most likely token timeout at a time."""
+        return self.known_timeout(at) or self.setup.timers.timeout or _USUAL_TIMEOUT
 
     def before(self, kind: LogKind, event: LogEvent) -> LogEvent | None:
         """Return the last event of a kind that the same node had logged."""

@@ -55,6 +55,8 @@ class Disturbance:
     """The cause of a lost or late token, or of a link failure."""
     is_planned: bool = False
     """Whether a failover test, a reload or an orderly stop explains it."""
+    timeout: float | None = None
+    """For a lost or late token, the token timeout at that time. Null if it is unknown."""
 
     @property
     def node(self) -> str | None:
@@ -208,5 +210,6 @@ class Stability:
     @property
     def longest_wait(self) -> Disturbance | None:
         """The lost or late token for which the ring waited longest, or None if no such wait was logged."""
-        waits = self.losses or self.waits
-        return max(waits, key=lambda item: item.seconds or 0.0, default=None)
+        # The wait for a dead node says nothing about the margin.
+        waits = [item for item in self.waits if item.cause is not DisturbanceCause.NO_RESPONSE] or self.waits
+        return max(waits, key=lambda item: (item.kind is DisturbanceKind.TOKEN_LOST, item.seconds or 0.0), default=None)

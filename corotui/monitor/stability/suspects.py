@@ -41,7 +41,8 @@ def with_suspects(
         return replace(item, nodes=paused, cause=DisturbanceCause.PAUSE)
     nodes = common_nodes(lines, failures) if failures else tuple(departed)
     until = inf if item.seconds is None else since + item.seconds
-    logged = {node: lines.find(None, since, min(until, item.at + lines.timeout), node) for node in (*nodes, *departed)}
+    timeout = lines.timeout(item.at)
+    logged = {node: lines.find(None, since, min(until, item.at + timeout), node) for node in (*nodes, *departed)}
     silent = tuple(node for node in departed if not logged[node])
     # If several nodes have died, all failed paths have the survivor in common.
     if silent != tuple(departed):
@@ -53,7 +54,7 @@ def with_suspects(
     were_running = bool(nodes) and all(logged[node] for node in nodes)
     if were_running and until != inf:
         running_at = max(logged[node][0].at for node in nodes)
-        if outlasts_pause(running_at, until, lines.timeout):
+        if outlasts_pause(running_at, until, timeout):
             return replace(item, cause=DisturbanceCause.NETWORK)
     if failures and _has_working_link(lines, failures):
         return replace(item, cause=DisturbanceCause.NETWORK)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_age, format_count, format_duration, format_list
+from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_list
 from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.model import RECENT, Disturbance, DisturbanceCause, DisturbanceKind, Stability
@@ -58,9 +58,11 @@ def describe_margin(stability: Stability) -> str:
     wait = stability.longest_wait
     if wait is not None:
         is_exact = wait.kind is DisturbanceKind.TOKEN_LOST and wait.seconds is not None
-        seconds = _format_wait(wait.seconds or timers.timeout or 0.0)
+        seconds = _format_wait(wait.seconds or wait.timeout or timers.timeout or 0.0)
         length = seconds if is_exact else f"over {seconds}"
-        return f"Longest token wait: {length}{timeout} ({describe_cause(wait)})."
+        if wait.timeout not in (None, timers.timeout):
+            timeout = f", timeout then {format_timer(wait.timeout or 0.0)}"
+        return f"Longest token wait: {length}{timeout} ({describe_cause(wait)}, {format_clock(wait.at)[:5]})."
     if not stability.observed:
         return ""
     if timers.resolution is None:

@@ -121,6 +121,7 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
             _raise(lane, cells, _mark(item))
         for cell in cells if item.kind in _WAITS else ():
             waits[cell] = highest((waits[cell], item.seconds))
+    _hide_unused_links(by_link.values(), list(by_node.values()))
     latencies: list[int | None] = [None] * axis.cells
     for reading in past.readings:
         for cell in axis.between(reading.at, reading.at):
@@ -143,6 +144,15 @@ def _observed(periods: Iterable[Period], axis: Axis, now: float) -> list[Mark]:
         end = axis.cell(now) + 1 if period.until >= now - _LAG else axis.cell(period.until)
         _raise(marks, range(max(0, first), min(axis.cells, end)), Mark.CALM)
     return marks
+
+
+def _hide_unused_links(links: Iterable[list[Mark]], nodes: Sequence[Sequence[Mark]]) -> None:
+    """A link is not known to be calm while at most one node is there."""
+    present = [sum(mark not in (Mark.DOWN, Mark.PLANNED) for mark in column) for column in zip(*nodes, strict=True)]
+    for marks in links:
+        for cell, count in enumerate(present):
+            if count < 2 and marks[cell] is Mark.CALM:
+                marks[cell] = Mark.UNOBSERVED
 
 
 def _raise(marks: list[Mark], cells: range, mark: Mark) -> None:

@@ -216,8 +216,8 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
     if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_during_startup(lines, str(at)):
         return
     manual = (
-        "Set totem.token in corosync.conf higher than the longest pause, or remove the cause of the pauses. "
-        "Common causes are snapshots, live migration and overcommitted hosts."
+        "`corotui why` shows what the node was doing. Common causes are snapshots, live migration and overcommitted "
+        "hosts. If totem.token is too short for such a pause, `corotui review` proposes a value."
     )
     logged = [logged_at(line) - node.clock_offset for line in _lines_about_pauses(node.journal)]
     often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
@@ -227,7 +227,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         f"corosync on {node.name} was not scheduled for {seconds:.1f} s{often}.",
         why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
-        remedies=(Remedy("increase the token timeout", manual=manual),),
+        remedies=(Remedy("remove the cause of the pause", manual=manual),),
         certain=seconds > 1,
     )
 
@@ -272,7 +272,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             if times[1:]:
                 when = f"{len(times)} times in the last 30 minutes, most recently {when},"
             sentences.append(sentence.format(name=name, when=when))
-            evidence.append(Evidence(f"{name} {fact} {format_count(len(times), 'time')}", reporter, "journal"))
+            evidence.append(Evidence(f"{name} {fact} ({format_count(len(times), 'time')})", reporter, "journal"))
             all_times += times
         if not all_times:
             continue

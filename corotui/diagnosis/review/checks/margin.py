@@ -12,12 +12,14 @@ from corotui.cluster.text import parse_int
 from corotui.diagnosis.review.checks.sbd import sbd_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import detection_seconds
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, TokenTimers
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind
 from corotui.monitor.stability.text import describe_disturbance, format_timer
 
 _LONGEST_TOKEN = 30.0
 """Seconds. No vendor's guide goes beyond Azure's value, so a longer interruption needs another cure."""
 _LONGEST_INTERRUPTION = 20.0
+_RESERVE = 1.1  # so that the same interruption does not cause the same advice again
+_ROUNDING = 0.001
 _PROXMOX_WATCHDOG = 60
 _MAX_EVIDENCE = 5
 
@@ -29,36 +31,35 @@ def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
         return
     timeout = stability.timers.timeout
     tolerated = stability.timers.tolerated_pause
-    lengths = {item: _interruption(item, stability.timers) for item in stability.past.disturbances}
-    near = [item for item, seconds in lengths.items() if tolerated <= seconds <= _LONGEST_INTERRUPTION]
+    share = tolerated / timeout  # the same for any timeout
+    lengths = {item: _interruption(item, share) for item in stability.past.disturbances}
+    near = [item for item, seconds in lengths.items() if tolerated - _ROUNDING <= seconds <= _LONGEST_INTERRUPTION]
     if not near:
         return
     longest = max(lengths[item] for item in near)
-    # The tolerated pause is a fixed share of the timeout.
-    wanted = min(_LONGEST_TOKEN, max(1.5 * timeout, longest * timeout / tolerated))
+    wanted = min(_LONGEST_TOKEN, max(1.5 * timeout, _RESERVE * longest / share))
     remedies = (_raise_token(evidence, timeout, wanted, tolerated),) if wanted > timeout else ()
     yield Finding(
         Severity.WARNING,
         "token-margin-thin",
-        f"The ring was interrupted for up to about {format_duration(longest)} in the last week, but the token timeout "
-        f"of {format_timer(timeout)} tolerates only {format_duration(tolerated)}.",
-        why="A longer interruption can get a node fenced. `corotui why` shows what the nodes were doing.",
+        f"The ring was interrupted for up to about {format_duration(longest)} in the last week. With the token timeout "
+        f"of {format_timer(timeout)}, as little as {format_duration(tolerated)} can cost the token.",
+        why="The ring needs the rest of the timeout to recover. A lost token is the last warning before a node is "
+        "removed. `corotui why` shows what the nodes were doing.",
         evidence=_evidence(near[-_MAX_EVIDENCE:]),
         remedies=remedies,
     )
 
 
-def _interruption(item: Disturbance, timers: TokenTimers) -> float:
+def _interruption(item: Disturbance, tolerated_share: float) -> float:
     """Return for how long a node or the network was probably interrupted, or 0 if no timeout would have helped."""
-    assert timers.timeout is not None
-    assert timers.tolerated_pause is not None
     if item.is_planned or item.seconds is None or item.cause in (DisturbanceCause.NO_RESPONSE, DisturbanceCause.PAUSE):
         return 0.0
     if item.kind is DisturbanceKind.PAUSE:
         return item.seconds
     # The wait of a node that has left ends with the consensus timeout, however long the interruption was.
-    if item.kind in (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE) and item.seconds < 2 * timers.timeout:
-        return max(timers.tolerated_pause, item.seconds - timers.timeout / 2)
+    if item.timeout is not None and item.seconds < 2 * item.timeout:
+        return max(tolerated_share * item.timeout, item.seconds - item.timeout / 2)
     return 0.0
 
 
@@ -81,8 +82,8 @@ def _raise_token(evidence: ReviewEvidence, timeout: float, wanted: float, tolera
     consensus = effective * 12 // 10  # the default
     after = replace(evidence, settings=replace(evidence.settings, failure_ms=effective + consensus))
     sentences = [
-        f"Run `corotui conf set corosync.conf totem.token {token}` in the cluster directory, then `corotui apply`.",
-        f"The ring then tolerates {format_duration(tolerated * effective / 1000 / timeout)}.",
+        f"Set `token: {token}` in the section totem of the cluster directory's corosync.conf, and run `corotui apply`.",
+        f"The ring then tolerates at least {format_duration(tolerated * effective / 1000 / timeout)}.",
         f"A failover then begins after {detection_seconds(after)} s instead of {detection_seconds(evidence)} s.",
     ]
     if "totem.consensus" in settings:
