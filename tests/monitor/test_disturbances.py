@@ -23,6 +23,7 @@ NAMES = ("node1", "node2", "node3")
 RING = with_timers(scrapes.cluster())
 NOW = 1_800_000_000.0
 LOST = "[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms for consensus."
+STARTED = "[MAIN  ] Corosync Cluster Engine 3.1.9 starting up"
 STOPPING = "[MAIN  ] Node was shut down by a signal"
 
 
@@ -130,9 +131,22 @@ def test_node_that_gives_up_first_does_not_make_the_others_absent(delay: float, 
     assert [item.nodes for item in past.disturbances if item.kind is DisturbanceKind.ABSENCE] == [("node1",)]
 
 
+def test_lost_node_that_forms_its_own_membership_does_not_make_the_others_absent() -> None:
+    others = [(100.0, LOST), (95.6, formed("1.e", " left: 2")), (80.0, formed("1.16", " joined: 2"))]
+    past = past_of(node1=others, node2=[(85.0, formed("2.12", " left: 1 3"))], node3=others)
+    assert [item.nodes for item in past.disturbances if item.kind is DisturbanceKind.ABSENCE] == [("node2",)]
+
+
+def test_ring_that_the_nodes_mark_as_faulty_one_after_another_has_failed_once() -> None:
+    faulty = "[TOTEM ] Marking ringid 0 interface 10.0.0.1 FAULTY"
+    recovered = (93.0, "[TOTEM ] Automatically recovered ring 0")
+    (failure,) = past_of(node1=[(96.0, faulty), recovered], node3=[(100.0, faulty), recovered]).disturbances
+    assert (failure.kind, failure.link, failure.seconds) == (DisturbanceKind.LINK_FAILURE, 0, 7.0)
+
+
 def test_orderly_restart_is_planned_and_its_gap_is_not_observed() -> None:
     others = [(100.0, formed("1.e", " left: 3")), (40.0, formed("1.12", " joined: 3"))]
-    past = past_of(node1=others, node2=others, node3=[(100.2, STOPPING), (40.1, formed("3.f", " joined: 3"))])
+    past = past_of(node1=others, node2=others, node3=[(100.2, STOPPING), (40.1, STARTED)])
     (absence,) = past.disturbances
     assert (absence.kind, absence.seconds, absence.is_planned) == (DisturbanceKind.ABSENCE, 60.0, True)
     assert past.observed["node3"] == (Period(NOW - 3600, NOW - 100.2), Period(NOW - 40.1, NOW))

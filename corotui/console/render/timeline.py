@@ -40,11 +40,12 @@ def render_timeline(timeline: Timeline, height: int, now: float, cursor: float |
     lanes = _folded(timeline.lanes, max(2, height - (5 if height >= 9 else 3)))
     spare = max(2, height - 1 - len(lanes))
     latency_height = min(6, max(1, spare // 3)) if any(timeline.latencies) else 0
+    has_scale = bool(timeline.timeout) or any(timeline.waits)
     labels = table_labels(lane.name for lane in lanes if lane.kind is LaneKind.NODE)
     lines = [
         _line("", [(_axis_text(timeline.axis, now), "context")]),
         *(_line(labels.get(lane.name, lane.name), [_MARKS[mark][:2] for mark in lane.marks]) for lane in lanes),
-        *_render_waits(timeline, min(10, spare - latency_height)),
+        *_render_waits(timeline, min(10 if has_scale else 1, spare - latency_height)),
         *_render_latencies(timeline.latencies, latency_height),
     ]
     if cursor is not None:

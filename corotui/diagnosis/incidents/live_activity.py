@@ -11,7 +11,7 @@ from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, LoggedChangeKind, TriggerKind
 from corotui.monitor.stability.activity import read_activity
 from corotui.monitor.stability.model import Period, RingReading
-from corotui.monitor.stability.observation import ObservationKind
+from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.kinds import LogKind
 
@@ -47,10 +47,17 @@ async def with_activity(
         found = [
             item for item in found if item.kind is not ObservationKind.JOB or (item.node, item.subject) not in named
         ]
+        if not incident.trigger.node:
+            found = [item for item in found if not _is_idle_gap(item, stalls[item.node])]
         return replace(incident, activity=tuple(found))
 
     stalled = [(item, stalls) for item in incidents if (stalls := _stalls(index, item, readable))]
     return report.updated(await asyncio.gather(*(complete(*pair) for pair in stalled[:_MAX_INCIDENTS])))
+
+
+def _is_idle_gap(item: Observation, stall: Period) -> bool:
+    """A node that logged the loss in time was not frozen."""
+    return item.kind is ObservationKind.JOURNAL_GAP and item.at + (item.seconds or 0.0) < stall.until + 1
 
 
 def _stalls(index: EventIndex, incident: Incident, readable: Sequence[str]) -> dict[str, Period]:

@@ -67,14 +67,13 @@ def _running_periods(lines: RingLines, log: NodeLog, *, is_running: bool) -> Ite
     began: float | None = log.since
     last = log.since
     for event in events:
-        # Only a daemon that has just started logs that its own node has joined.
-        is_start = event.kind is LogKind.MEMBERSHIP and log.node in map(lines.name, event.joined)
+        is_start = event.kind is LogKind.COROSYNC_STARTED
         if began is not None and is_start:
             yield Period(began, last)
         elif began is not None and event.kind is LogKind.COROSYNC_STOPPING:
             yield Period(began, event.at)
             began = None
-        if is_start or (began is None and event.kind is LogKind.MEMBERSHIP and not event.ring):
+        if is_start:
             began = event.at
         last = event.at
     if began is not None:

@@ -142,13 +142,15 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
     absent_until: dict[str, float] = {}
     for group in _simultaneous(departures, lambda _: 2 * _SLACK):
         at = group[0].at
+        if all(at < absent_until.get(event.node, -inf) for event in group):
+            continue  # only a node that is itself absent has lost the others
         is_orderly = not _is_during_loss(lines, at, losses)
         for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
             if at < absent_until.get(node, -inf):
                 continue
             joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
-            absent_until[node] = at + (lines.timeout(at) if seconds is None else seconds)
+            absent_until[node] = inf if seconds is None else at + seconds
             is_planned = is_orderly or _is_tested(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
 
@@ -175,6 +177,7 @@ def _link_failures(
 ) -> Iterator[Disturbance]:
     """Yield the failures that are not the effect of a pause, a lost node or a stop."""
     failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
+    down_until: dict[object, float] = {}
     for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + _SLACK):
         at = group[0].at
         if paused_nodes(lines, at - lines.timeout(at) / 2, at):
@@ -182,7 +185,10 @@ def _link_failures(
         ends = [_recovery(lines, event) for event in group]
         seconds = None if inf in ends else round(max(ends) - at, 2)
         failure = with_suspects(lines, Disturbance(DisturbanceKind.LINK_FAILURE, at, seconds), at, group)
-        if failure.cause is DisturbanceCause.NETWORK or not _is_during_loss(lines, at, losses):
+        # The nodes of corosync 2 mark a ring as faulty one after another.
+        is_known = at < down_until.get((failure.link, failure.nodes), -inf)
+        if not is_known and (failure.cause is DisturbanceCause.NETWORK or not _is_during_loss(lines, at, losses)):
+            down_until[failure.link, failure.nodes] = at + (seconds or 0.0)
             yield failure
 
 

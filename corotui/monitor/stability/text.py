@@ -58,7 +58,8 @@ def describe_margin(stability: Stability) -> str:
     wait = stability.longest_wait
     if wait is not None:
         is_exact = wait.kind is DisturbanceKind.TOKEN_LOST and wait.seconds is not None
-        seconds = _format_wait(wait.seconds or wait.timeout or timers.timeout or 0.0)
+        known = wait.seconds or wait.timeout or timers.timeout
+        seconds = _format_wait(known) if known else "the timeout"
         length = seconds if is_exact else f"over {seconds}"
         if wait.timeout not in (None, timers.timeout):
             timeout = f", timeout then {format_timer(wait.timeout or 0.0)}"
