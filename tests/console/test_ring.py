@@ -202,7 +202,7 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
         await ui.until(lambda: "█" in ui.words)
         assert "▁ ▇▁" in ui.words  # 40 % lost
         await ui.press("c")
-        await ui.until(lambda: "hour" in ui.words)
+        await ui.until(lambda: "c week" in ui.words)
 
 
 def test_merged_log_keeps_the_newest_lines() -> None:

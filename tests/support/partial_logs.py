@@ -182,6 +182,8 @@ def _is_implied(trigger: Trigger, truth: Incident, names: set[str]) -> bool:
         has_stopped = any(entry.event.kind is LogKind.COROSYNC_STOPPING for entry in truth.timeline)
         is_only_orderly = has_stopped and trigger.confidence is Confidence.LIKELY
         return is_affected and (real.kind is TriggerKind.ADMINISTRATOR or is_only_orderly)
+    if trigger.kind is TriggerKind.PAUSE_OR_NETWORK:
+        return real.kind in (TriggerKind.PAUSE, TriggerKind.NETWORK, TriggerKind.NIC_DOWN) and is_affected
     if trigger.kind is TriggerKind.NETWORK:
         return real.kind in (TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG, TriggerKind.PACKETS_REJECTED) and is_affected
     return False
