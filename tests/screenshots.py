@@ -222,9 +222,6 @@ async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     await camera.take("rollout")
     await camera.until(lambda state: state.step is Step.RING)
     await camera.until(lambda state: state.ring is not None and state.ring.healthy)
-    await camera.press("2")
-    await asyncio.sleep(8)
-    await camera.take("ring")
     await camera.press("5")
     await camera.until(lambda state: state.review is not None)
     await camera.take("review")
@@ -232,8 +229,6 @@ async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     practice.inject("host-firewall", "node3", name=NAME)
     await camera.until(lambda state: state.ring is not None and len(state.ring.members) == 2)
     await asyncio.sleep(2)
-    await camera.take("ring-lost-a-node")
-    await camera.take_wide("ring-wide")
     await camera.press("d")
     await camera.until(lambda state: bool(state.doctor) and not state.busy)
     await camera.take("doctor")
@@ -280,7 +275,9 @@ def _reached(state: WorkflowState, step: str) -> bool:
 
 
 def _troubles(state: WorkflowState) -> set[HealthKind] | None:
-    return None if state.ring is None else {trouble.kind for trouble in make_overview(state.ring).troubles}
+    if state.ring is None:
+        return None
+    return {trouble.kind for trouble in make_overview(state.ring).troubles} - {HealthKind.UNSTABLE}
 
 
 async def take_overview(camera: Camera, database: Database) -> None:
@@ -299,9 +296,14 @@ async def take_overview(camera: Camera, database: Database) -> None:
     await camera.take("replication")
     output_of(database.practice, standby, f"{psql} 'SELECT pg_wal_replay_resume()'")
     await camera.until(lambda state: _troubles(state) == set())
+    output_of(database.practice, standby, "crm_resource -r power -p pcmk_delay_base -v 8s")  # as long as a real BMC
     practice.inject("security-group", database.primary(), name=database.practice.name)
     await camera.until(lambda state: state.ring is not None and "; then " in describe_failover(state.ring, time.time()))
+    await asyncio.sleep(3)
     await camera.take_still("overview-failover", looks=("light",))
+    await camera.press("2")
+    await asyncio.sleep(10)
+    await camera.take("ring-lost-a-node")
 
 
 async def take_timeline(camera: Camera, database: Database) -> None:

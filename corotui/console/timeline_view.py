@@ -44,7 +44,8 @@ class TimelineView:
         self._merged: tuple[RingPast, RingPast, RingPast] = (_NOTHING, _NOTHING, _NOTHING)
         self._built: tuple[RingPast, Timeline] | None = None
         self._events: list[RingEvent] = []  # at the cursor
-        self._activity: list[str] = []
+        self.activity: list[str] = []
+        """Sentences about what the machines were doing at the cursor."""
 
     @property
     def span(self) -> str:
@@ -114,10 +115,10 @@ class TimelineView:
         self.cursor = at
         self._events = [event for event in self._console.state.ring_events if event.at == at]
         self._events = self._events or [event for event in stored if event.at == at]
-        self._activity = []
+        self.activity = []
         self._console.background.cancel_watch("activity")
         if at is not None and (stall := self._stall(at)):
-            self._activity = ["Reading what the machine was doing."]
+            self.activity = ["Reading what the machine was doing."]
             self._console.background.start_watch("activity", partial(self._read_activity, *stall))
 
     def _selected(self, at: float) -> list[Disturbance]:
@@ -142,11 +143,11 @@ class TimelineView:
     async def _read_activity(self, nodes: tuple[str, ...], stall: Period, has_gap: bool) -> None:
         try:
             found = await self._console.workflow.incidents.activity(nodes, stall, has_gap=has_gap)
-            self._activity = list(map(describe_observation, found)) or ["The journal shows no job that was running."]
+            self.activity = list(map(describe_observation, found)) or ["The journal shows no job that was running."]
         except (CorotuiError, ExceptionGroup) as error:
             if not is_known_error(error):
                 raise
-            self._activity = ["The journal could not be read."]
+            self.activity = ["The journal could not be read."]
         self._console.request_frame()
 
     def _render_moment(self, at: float, context: RenderContext) -> list[Row]:
@@ -160,7 +161,3 @@ class TimelineView:
             first = StyledLine(faint(f"{format_clock(at)} "), mark(severity))
             rows += context.text(": ".join(filter(None, (wording.text, wording.detail))), first=first, style="strong")
         return rows
-
-    def render_activity(self, context: RenderContext) -> list[Row]:
-        """Return what the machines were doing at the cursor."""
-        return context.text(*self._activity, indent=2)

@@ -111,6 +111,8 @@ class NodeTracker:
             if joined_at != members[view.name]:
                 if view.ring_id != ring_id:
                     continue  # this view predates the node's rejoining
+            elif now < before:
+                continue  # this view predates the last pause
             elif now > before:
                 fields = EventFields(seconds=seconds)
                 events.append(RingEvent(at, EventKind.COROSYNC_PAUSED, Severity.WARNING, view.name, fields))

@@ -110,8 +110,7 @@ class ServiceWatch:
 
         The scheduler is queried meanwhile if the cluster is quiet, or if it waits for a fencing.
         """
-        is_fencing = self._pacemaker is not None and any(node.unclean for node in self._pacemaker.nodes)
-        if not is_quiet and not is_fencing:
+        if not is_quiet and not _is_fencing(self._pacemaker):
             return await wait_for_event(self._signaled, SETTLED)
         search = asyncio.create_task(self._find_blocked())
         try:
@@ -156,7 +155,9 @@ class ServiceWatch:
         began = time.monotonic()
         pacemaker, cib = await query_pacemaker_and_cib(ring, self._shell, Purpose.POLL, started=started)
         self._ha = await query_ha(ring, self._shell, Purpose.POLL)
-        if cib is None or self._cib is None or cib.config.version != self._cib.config.version:
+        # During a fencing, the agents keep updating attributes, and the prediction would keep disappearing.
+        has_changed = cib is None or self._cib is None or cib.config.version != self._cib.config.version
+        if has_changed and not (_is_fencing(self._pacemaker) and _is_fencing(pacemaker)):
             self._scheduler = None
         self._time_operations(pacemaker, cib)
         self._pacemaker = pacemaker
@@ -172,6 +173,10 @@ class ServiceWatch:
         if state is not None and self._pacemaker is not None and state.fence_failures != self._pacemaker.fence_failures:
             known = {item: since for item, since in known.items() if item.resource}
         self._operations = {item: known.get(item, now) for item in timed_operations(state, cib)}
+
+
+def _is_fencing(state: Pacemaker | None) -> bool:
+    return state is not None and any(node.unclean for node in state.nodes)
 
 
 async def _end(task: asyncio.Task[None]) -> None:

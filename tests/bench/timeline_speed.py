@@ -28,7 +28,7 @@ from tests.support.states import NOW
 
 async def measure(path: Path, nodes: int) -> dict[str, float]:
     state = overviews.large(nodes, groups=3)
-    state = replace(state, directory=path, ring=with_past(state.ring, NOW))
+    state = replace(state, directory=str(path), ring=with_past(state.ring, NOW))
     async with console(state, (160, 48)) as ui:
         began = time.monotonic()
         await ui.press("2", "c")

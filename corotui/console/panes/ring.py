@@ -126,6 +126,7 @@ class RingPane(ClusterPane):
         self._timeline_rows = RowList(focusable=False)
         self._past: PastRing | None = None
         """The cluster state at the cursor, if the history has one."""
+        self._activity: list[str] = []  # as last shown
         self._history_lock = asyncio.Lock()
         self._log_of: str | None = None
         """The node whose log is shown, "" for the logs of all nodes, or None if no log is shown."""
@@ -178,7 +179,7 @@ class RingPane(ClusterPane):
         ring = state.ring
         if node is not None:
             return sections(self._render_node(node, context), render_logs(self.console.logged, node, context))
-        activity = self._timeline.render_activity(context)
+        activity = context.text(*self._timeline.activity, indent=2)
         if past is not None:
             then = replace(context, now=past.seen_at)
             ring_then = render_ring(past.ring, render_events(past.events, then), then)
@@ -230,6 +231,9 @@ class RingPane(ClusterPane):
         self._timeline_rows.styles.height = len(rows)
         self._timeline_rows.set_rows(rows)
         super().update_content()
+        if self._timeline.activity != self._activity:
+            self._activity = self._timeline.activity
+            self.row_list.show_from(0)
 
     def summary(self, state: WorkflowState) -> str:
         if self._log_of is not None:

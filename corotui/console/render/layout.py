@@ -235,7 +235,7 @@ SPARKS = "▁▂▃▄▅▆▇█"
 """The eight bar heights of a sparkline, lowest first."""
 
 
-_ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█★▾└━┄▲", "+>.x*o%-||-v.><-\"\"''x~u__..--==#v`=-^")
+_ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█★▾└━┄▲", "+>.x*o%-||-v.><-\"\"''x~u__::||==#v`=-^")
 
 
 def to_ascii(text: str) -> str:

@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import astuple, replace
+from dataclasses import astuple, fields, replace
 from operator import attrgetter
 from typing import Final
 
@@ -44,6 +44,7 @@ _SAME = 1.5  # seconds by which two reads date one disturbance differently, if a
 _PROVISIONAL = (DisturbanceKind.TOKEN_LATE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.RETRANSMITS)
 """What may turn out to be a part of something else when more lines are read."""
 _AT = attrgetter("at")
+_FIGURES = attrgetter(*(figure.name for figure in fields(NodeLoad)))
 
 
 def merged_disturbances(earlier: Sequence[Disturbance], fresh: RingPast) -> tuple[Disturbance, ...]:
@@ -163,7 +164,7 @@ class PastTables:
                 self._write_period(node, period)
         (last,) = database.execute("SELECT coalesce(max(at), 0) FROM reading").fetchone()
         for reading in (reading for reading in past.readings if int(reading.at) > last):
-            loads = Packed({node: list(astuple(load)) for node, load in reading.loads.items()})
+            loads = Packed({node: list(_FIGURES(load)) for node, load in reading.loads.items()})
             row = (int(reading.at), reading.wait, reading.latency, loads, past.timeout)
             database.execute("INSERT OR REPLACE INTO reading VALUES (?, ?, ?, ?, ?)", row)
         (last,) = database.execute("SELECT coalesce(max(at), 0) FROM service_change").fetchone()
