@@ -12,7 +12,15 @@ from dataclasses import replace
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, finding_lines
 from corotui.cli.prose import Prose
-from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Remedy, Severity, in_brief
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    PEERS_NOT_CHECKED,
+    PROBLEMS_ENDED,
+    Finding,
+    Remedy,
+    Severity,
+    in_brief,
+)
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.causes.services import DISABLED
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
@@ -23,6 +31,8 @@ from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
 NEXT = "next"
 """The value of --fix that takes the doctor's next steps."""
+_NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
+_UNPROVEN = "No failure was recognized, but the input does not prove that there is none."
 _FRAME_ROWS = 5  # the empty lines, the reference to the manual, the summary and the shell's prompt
 
 
@@ -56,9 +66,11 @@ def print_diagnosis(
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
     if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
         out.data(Prose(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}."))
-    elif has_only_notes and all(finding.code in (DISABLED, PEERS_NOT_CHECKED) for finding in findings):
-        result = "No problems found." if shows_state else "The input shows no failure of the cluster."
-        out.data(f"{out.mark('ok')} {result} {summary}")
+    elif has_only_notes and all(finding.code in _NO_PROBLEM for finding in findings):
+        if shows_state:
+            out.data(f"{out.mark('ok')} No problems found. {summary}")
+        else:
+            out.data(Prose(f"{out.mark('info')} {_UNPROVEN} {summary}"))
         out.findings(findings, title="")
         return
     head = [Prose(guidance.outage)] if guidance.outage else []

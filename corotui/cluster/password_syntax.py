@@ -119,8 +119,12 @@ _PHRASE = regex(
     r"|(?:db2 [\"']?(?:connect|attach) (?:to \S{1,100} )?|(?:connect|attach) to \S{1,100} )user \S{1,100} using "
     r"|(?:change_password|add_user|authenticate_user) \w{1,40} |user set password \d{1,3} "
     r"|sapcontrol (?:-\w{1,20} \S{1,100} ){0,4}-user \w{1,40} "
+    r"|hdbuserstore (?:-\w \S{1,100} ){0,3}set \S{1,100} \S{1,400} \S{1,100} "
 )
-_PHRASE_HINTS = ("identified", "auth", "secret", "sqlplus", "rman ", "dgmgrl", "pass", "pw ", "user ", "sapcontrol")
+_PHRASE_HINTS = (
+    *("identified", "auth", "secret", "sqlplus", "rman ", "dgmgrl", "pass", "pw ", "user ", "sapcontrol"),
+    "hdbuserstore",
+)
 _LOGIN = regex(
     r"auth[\"']? ?= ?[\"']?[\w.@-]{1,64}:(?!//|\(l?e?f?t?[ …])([^\s\"']+)"  # as in Galera's wsrep_sst_auth
     r"|(?<![\w/.-])sys(?:tem)?/([^\s/@]{1,200})@\w"  # Oracle's administrators

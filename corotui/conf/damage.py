@@ -79,6 +79,8 @@ def _from_utf_16(text: str) -> str:
 
 
 def _from_mail(text: str) -> str:
+    if not re.search(r"=[0-9A-F]{2}|[^=~]=\r?\n", text):  # a rule, as in PuTTY's header, also ends with "="
+        return text
     return quopri.decodestring(text.encode("latin-1")).decode("latin-1")
 
 
@@ -168,7 +170,7 @@ _QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # includes typographic
 _SHELL = regex(
     r"(?m)^[ \t]*(?:"
     r"(?:\[?[\w.-]+@[\w.-]+[^#$\n]*[#$]|\$|(?:sudo )?(?:cat|tee|vi|vim|nano)) .*|EOF"  # prompt, command, heredoc
-    r"|```.*|\[/?(?:code|quote)[^\]]*\]|==> .* <=="  # forum markup, and the headers that `tail` prints
+    r"|```.*|\[/?(?:code|quote)[^\]]*\]|==> .* <==|=~=~.*"  # forum markup, and the headers of `tail` and PuTTY
     r")[ \t\r]*(?:\n|$)",
     re.IGNORECASE,
 )

@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from operator import attrgetter
 from typing import Final
 
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.limits import MAX_LINES
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
 from corotui.monitor.journal_lines import parse_journal, seconds_ahead
@@ -16,7 +17,6 @@ from corotui.monitor.stream import start_command
 from corotui.ssh.connections import Connections
 from corotui.ssh.remote_script import with_functions
 from corotui.ssh.shell import LineSession
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
 
 MAX_LOG_LINES: Final = 2_000
 """The maximum number of lines in a MergedLog, for all nodes together."""

@@ -9,7 +9,7 @@ from corotui.changes.failover_test.coverage import with_last_tests
 from corotui.changes.failover_test.record import past_results
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
-from corotui.diagnosis.review.evaluate import make_review
+from corotui.diagnosis.review.evaluate import CHECK_CODES, make_review
 from corotui.diagnosis.review.gather import gather_review
 from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
@@ -22,19 +22,6 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.power import PowerQueries
-
-_CHECK_CODES = frozenset(
-    {
-        "bond-lacp-slow",
-        "bond-mode",
-        "conf-consensus-short",
-        "conf-proxmox-two-node",
-        "conf-proxmox-watchdog",
-        "conf-token-cloud",
-        "conf-token-short",
-    }
-)
-"""The findings of `corotui check` that also concern resilience."""
 
 
 def running_conf(facts: Mapping[str, NodeFacts]) -> bytes:
@@ -86,7 +73,7 @@ class Resilience(Operations):
             )
             checked: list[Finding] = []
             for findings in collect_findings(facts, state.cluster.install, conf).values():
-                checked += [finding for finding in findings if finding.code in _CHECK_CODES]
+                checked += [finding for finding in findings if finding.code in CHECK_CODES]
             if queries_devices:
                 checked += await self.power.findings()
             review = make_review(evidence, simulations, checked, state.cluster.acknowledged)

@@ -125,7 +125,8 @@ def crm_mon(
     nodes: str = "Online: [ a b ]", resources: str = "db\t(ocf:heartbeat:pgsql):\t Started a", quorum: str = "with"
 ) -> str:
     return (
-        f"Cluster Summary:\n  * Stack: corosync\n  * Current DC: a (version 2.1.7) - partition {quorum} quorum\n\n"
+        f"Cluster Summary:\n  * Stack: corosync\n  * Current DC: a (version 2.1.7) - partition {quorum} quorum\n"
+        f"  * 2 nodes configured\n  * {resources.count('):')} resource instances configured\n\n"
         f"Node List:\n  * {nodes}\n\nFull List of Resources:\n  * {resources}\n"
     )
 
@@ -193,7 +194,7 @@ def test_status_output_is_explained_as_a_whole(run: CommandLine, name: str, pref
 def test_several_commands_and_a_log_in_one_paste(run: CommandLine) -> None:
     parts = (STATUS["offline"][0], STATUS["reduced"][0], log(DOWN.format(2)))
     found = explained(run, "".join(f"root@db1:~# command\n{part}" for part in parts))
-    assert list(found) == ["status node-offline", "status quorum-reduced", "link-down"]
+    assert list(found) == ["status quorum-reduced", "status node-offline", "link-down"]
 
 
 UNCLEAN = "Node b: UNCLEAN (offline)\n  * Online: [ a ]"

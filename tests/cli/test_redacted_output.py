@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
@@ -17,7 +18,6 @@ from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.hooks import message
 from corotui.monitor.model import LoggedLine, RingEvent
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes

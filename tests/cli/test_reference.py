@@ -140,7 +140,7 @@ def test_completion_of_the_first_argument_offers_commands_and_directories() -> N
         (("practice", "fault", "host-firewall-"), ["host-firewall-out"]),
         (("completion", "z"), ["zsh"]),
         (("doctor", "--fix", "host-firewall-"), ["host-firewall-out"]),
-        (("explain", "memb"), ["member-missing", "membership"]),
+        (("explain", "memb"), ["member-lost", "member-missing", "membership"]),
         (("--read",), ["--readonly"]),
         ((), []),
         (("status", "--nonsense", ""), [":directory"]),

@@ -11,7 +11,7 @@ from dataclasses import replace
 from corotui.cli import exit_codes
 from corotui.cli.option_help import explain_name
 from corotui.cli.output import Output, finding_lines
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import PROBLEMS_ENDED, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
@@ -139,7 +139,7 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
         *_answer(findings, [*logged, *healthy], out),
         [_INCIDENT_HINT] if has_incident else [],
         ["Unrecognized lines:", *(f"    {line}" for line in summary.unknown)] if shows_unknown else [],
-        [gap_text(gap) for gap in material.gaps],
+        [*map(gap_text, material.gaps), *([] if findings else parts.doubts)],
         [f"Skipped the CIB in {name}. Use `corotui doctor --from`." for name in material.cibs],
     )
     totals = f"{format_count(len(from_status) + len(logged), 'message')} in {format_count(line_count, 'line')}"
@@ -147,7 +147,7 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
     if left_out:
         totals += f"; {format_count(left_out, 'routine message')} hidden (use --all to show)"
     out.info(f"{totals}; {summary.unknown_count:,} unrecognized.")
-    return exit_codes.DONE if summary.messages or parts.entries or findings else exit_codes.FAILED
+    return exit_codes.DONE if summary.messages or parts.entries or parts.statuses or findings else exit_codes.FAILED
 
 
 def _answer(findings: Sequence[Finding], logged: Sequence[LoggedMessage], out: Output) -> Iterator[list[str]]:
@@ -158,7 +158,7 @@ def _answer(findings: Sequence[Finding], logged: Sequence[LoggedMessage], out: O
         if same and not finding.certain:
             remaining.remove(same[0])
             yield _logged_lines(same[0], out)
-        elif finding.code != "problems-ended":
+        elif finding.code != PROBLEMS_ENDED:
             yield list(finding_lines(finding, out.mark(finding.severity)))
     for message in remaining:
         yield _logged_lines(message, out)

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import conf_nodes, parse
@@ -21,8 +20,6 @@ from corotui.stack.logs.conditions import COROSYNC_UNIT, QDEVICE_UNIT, LoggedCon
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent, LogLine
 
-PROBLEMS_ENDED: Final = "problems-ended"
-"""Finding code for the logged problems that are over."""
 _MAX_LISTED = 10
 _NO_LINE = LogLine(0.0, "", "", "")
 

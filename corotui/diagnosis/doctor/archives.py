@@ -25,6 +25,7 @@ from corotui.ssh.remote_script import OutputSection
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.limits import InputLimitError
 from corotui.stack.logs.parser import phrases_of
+from corotui.stack.logs.parts import PartKind, split_parts
 from corotui.stack.logs.text_input import read_chunks, text_blocks
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
 
@@ -199,8 +200,9 @@ def _add_file(node: ArchivedNode, kind: str, data: bytes) -> None:
     if kind == _NAME:
         node.name = one_line(text.strip(), limit=64).partition(".")[0] or node.name
     elif kind == _STATUS:
-        status = read_status(text.splitlines())
-        node.status = status if status is not None and status.shows_nodes else node.status
+        parts = [part for part in split_parts(node.name, data)[0] if part.kind is PartKind.PACEMAKER]
+        statuses = [status for status in (*map(read_status, parts), node.status) if status and status.shows_nodes]
+        node.status = max(statuses, key=lambda status: status.is_whole, default=None)
     elif kind == _PACKAGES:
         match = _PACKAGE.search(text)
         node.version = match[1] if match else ""

@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import field, replace
+from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.error_findings import entry_remedies, error_finding
 from corotui.stack.logs.error_lines import MAX_EXCERPT, ErrorLine
-from corotui.stack.logs.error_ranking import LoggedError, best_first, read_errors, related_errors
+from corotui.stack.logs.error_ranking import (
+    LoggedError,
+    best_first,
+    read_errors,
+    related_errors,
+    with_fault_before_abort,
+)
 from corotui.stack.logs.error_rating import Author
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.logs.material import Material
@@ -18,6 +25,9 @@ from corotui.stack.logs.summary import LogSummary
 from corotui.stack.messages import explain
 from corotui.stack.messages.dictionary import ExplainedMessage
 
+if TYPE_CHECKING:  # `explain` needs it only for a status
+    from corotui.diagnosis.doctor.saved_status import SavedStatus
+
 _MAX_KNOWN = 3
 _MAX_DISTANCE = 3.0  # between the scores of the best error and of one that is quoted with it
 _PART_OF_STOP = (
@@ -25,6 +35,9 @@ _PART_OF_STOP = (
     *("peer-lost", "dc-lost", "pacemaker-absent"),
 )
 """The messages that a clean stop of nodes causes too."""
+_PART_OF_LOSS = ("token-late", "processor-failed", "link-down", "no-active-links", "leave-unheard")
+_NODE_LOST = "member-lost"
+_CLOCK_SLACK = 2.0  # seconds
 _EFFECT_CODES = ("resource-stopped", "resource-not-promoted", "resource-failed", "node-offline", "majority-lost")
 
 
@@ -42,7 +55,13 @@ class PartResults:
     """The names of the resources that have failed, and of their agents."""
     skipped: dict[TextPart, str] = field(default_factory=dict)
     """A description of each part that cannot be checked."""
-    shows_state: bool = False
+    statuses: Sequence[SavedStatus] = ()
+    """The statuses of Pacemaker that no later one replaces."""
+    doubts: Sequence[str] = ()
+    """Sentences about why they do not prove that the cluster is healthy."""
+    has_unread_status: bool = False
+    shows_quorum: bool = False
+    """True if corosync's tools show whether the cluster has quorum."""
     has_exit_reason: bool = False
 
 
@@ -55,6 +74,8 @@ class IncidentResults:
     """True if the first one is the loss of a node, and the logs show what began it."""
     has_any: bool = False
     """True if there is any incident, even a planned one. It accounts for the messages about lost nodes and links."""
+    unexplained: tuple[float, float] | None = None
+    """The beginning and the end of the first one if its cause is unknown, as in `LoggedError.at`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,16 +104,20 @@ def logged_errors(
             remaining.append(error)
         elif entry.key in problems and entry.key not in covered:
             remaining.append(error.as_ended() if problems[entry.key].end_line else error)
-    return best_first(remaining)
+    return with_fault_before_abort(best_first(remaining))
 
 
 def conclude(
     errors: Sequence[LoggedError], summary: LogSummary, parts: PartResults, incidents: IncidentResults
 ) -> Conclusions:
     """Return the findings in the order in which they are likely to be the cause."""
+    sequences = _from_sequences(summary, incidents)
+    if any(finding.code == _NODE_LOST for finding in sequences):
+        errors = [error for error in errors if not error.message.entry or error.message.entry.key not in _PART_OF_LOSS]
     reasons = [error for error in errors if error.gives_reason]
     best = reasons[0] if reasons else None
     is_convincing = best is not None and best.is_convincing
+    may_be_cause = best is not None and is_convincing and not _follows_beginning(best, incidents)
     state = [*parts.corosync, *parts.pacemaker, *parts.units]
     lacks_quorum = any(finding.code == "majority-lost" for finding in state)
     conf_errors = [
@@ -105,11 +130,11 @@ def conclude(
     ordered: list[Finding] = []
     if incidents.is_explained and (is_excerpt or not _has_error(state)) and not (parts.failed and is_convincing):
         ordered += incidents.findings[:1]
-    if best is not None and is_convincing and _comes_first(best, parts, incidents):
+    if best is not None and may_be_cause and _comes_first(best, parts, incidents):
         ordered += quoted[:1]
     ordered += conf_errors
     ordered += [finding for finding in state if finding.severity is not Severity.INFO]
-    ordered += (*incidents.findings, *_from_sequences(summary, incidents))
+    ordered += (*incidents.findings, *sequences)
     is_unexplained = all(finding.severity is Severity.INFO for finding in ordered)
     if best is not None and (is_convincing or best.message.entry or (best.line.is_picked and is_unexplained)):
         ordered += quoted
@@ -120,13 +145,21 @@ def conclude(
     if is_unexplained and not is_convincing:
         ordered += _quoted([error for error in errors if not error.gives_reason and _is_notable(error, incidents)])
     findings = _with_urgent_causes([*ordered, *parts.conf, *state])
-    is_stated = parts.has_exit_reason or bool(conf_errors) or incidents.is_explained or is_convincing
+    is_stated = parts.has_exit_reason or bool(conf_errors) or incidents.is_explained or may_be_cause
     is_setting = bool(parts.pacemaker) and findings[0] in parts.pacemaker and findings[0].code not in _EFFECT_CODES
     return Conclusions(findings, is_stated or is_setting)
 
 
 def _has_error(findings: Iterable[Finding]) -> bool:
     return any(finding.severity is Severity.ERROR for finding in findings)
+
+
+def _follows_beginning(error: LoggedError, incidents: IncidentResults) -> bool:
+    """True for an error during an unexplained incident, unless a failure of its own follows it."""
+    if incidents.unexplained is None or error.at is None or error.resource:
+        return False
+    began, ended = incidents.unexplained
+    return began + _CLOCK_SLACK < error.at <= ended + _CLOCK_SLACK
 
 
 def _comes_first(error: LoggedError, parts: PartResults, incidents: IncidentResults) -> bool:
@@ -201,5 +234,6 @@ def _with_urgent_causes(ordered: Iterable[Finding]) -> tuple[Finding, ...]:
         distinct.setdefault((finding.code, finding.what, finding.node), finding)
     findings = list(distinct.values())
     if _has_error(findings):
-        findings[0] = replace(findings[0], severity=Severity.ERROR)
+        is_certain = any(finding.certain and finding.severity is Severity.ERROR for finding in findings)
+        findings[0] = replace(findings[0], severity=Severity.ERROR, certain=findings[0].certain and is_certain)
     return tuple(sorted(findings, key=lambda finding: finding.severity.rank))

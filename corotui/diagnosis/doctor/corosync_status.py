@@ -21,15 +21,17 @@ def _listed(items: Sequence[object]) -> str:
     return format_list([str(item) for item in dict.fromkeys(items)], most=10)
 
 
-def explain_quorum(lines: Sequence[str]) -> Iterator[ExplainedMessage]:
+def read_quorum(lines: Sequence[str]) -> QuorumStatus | None:
     # pvecm prints node IDs in hexadecimal.
     text = re.sub(r"\b0x([0-9a-f]{1,8})\b", lambda match: str(int(match[1], 16)), "\n".join(lines))
     if "Quorate:" not in text and "Total votes:" in text and (flags := re.search(r"(?m)^Flags:(.*)", text)):
         text = f"Quorate: {'Yes' if 'Quorate' in flags[1] else 'No'}\n{text}"
-    status = parse_quorum(text)
-    if status is not None:
-        yield from _votes(status)
-        yield from _device(status)
+    return parse_quorum(text)
+
+
+def explain_quorum(status: QuorumStatus) -> Iterator[ExplainedMessage]:
+    yield from _votes(status)
+    yield from _device(status)
 
 
 def _votes(status: QuorumStatus) -> Iterator[ExplainedMessage]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
 from corotui.stack.logs.error_ranking import LoggedError
 from corotui.stack.messages.dictionary import Message
 
@@ -23,7 +23,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
     sentences = [_occurrence(error)]
     if entry is not None and error.has_ended:
         sentences.append(f"This has ended. At the time: {entry.means}")
-        return Finding(Severity.INFO, "problems-ended", error.sentence, why=" ".join(sentences).strip())
+        return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip())
     if entry is not None:
         sentences.insert(0, entry.means)
         remedies = entry_remedies(entry)

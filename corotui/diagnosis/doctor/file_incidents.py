@@ -17,6 +17,7 @@ from corotui.diagnosis.incidents.model import Incident, IncidentKind, TriggerKin
 from corotui.diagnosis.incidents.presentation import link_sentences
 from corotui.diagnosis.incidents.selection import gravest
 from corotui.stack.logs.error_lines import ErrorCollector
+from corotui.stack.logs.error_ranking import yearless_time
 from corotui.stack.logs.files import LogFiles
 
 _VAGUE_TRIGGERS = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.VOTES_LOST, TriggerKind.QDEVICE_LOST)
@@ -49,7 +50,11 @@ def incident_results(
     main, *others = with_errors_in_files(errors, index, listed, report.changes)
     findings = [_with_advice(incident_finding(main, why), main), *(incident_finding(other, why) for other in others)]
     is_explained = main.kind not in _KINDS_WITH_ERROR and main.trigger.kind not in _VAGUE_TRIGGERS
-    return IncidentResults([*findings, *links], is_explained, has_any=True), missing
+    unexplained = None
+    if main.trigger.kind is TriggerKind.UNKNOWN and main.timeline:
+        offset = main.timeline[0].event.line.utc_offset
+        unexplained = yearless_time(main.start + offset), yearless_time(main.end + offset)
+    return IncidentResults([*findings, *links], is_explained, has_any=True, unexplained=unexplained), missing
 
 
 def _link_finding(what: str) -> Finding:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.pacemaker import explained
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
-from corotui.diagnosis.doctor.surplus_nodes import surplus_members
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.resources import pacemaker_findings, remembered_node
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.offline import OfflineCluster
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 
 async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collection[str] = ()) -> tuple[Finding, ...]:
@@ -32,6 +32,10 @@ async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collecti
     from_status = pacemaker_findings(state, ring)
     surplus = {*reported, *surplus_members(state, [cluster.file.conf] if cluster.file.conf else [])}
     findings = [*_membership(state, surplus), *explained(view, from_status, is_quorate=state.quorate, surplus=surplus)]
+    if others := cluster.file.other_partition:
+        what = f"Another CIB in the input also has quorum, with only {format_list(others, most=4)} online."
+        why = "If both are from the same time, the cluster is split, and both sides run services."
+        findings.insert(0, Finding(Severity.ERROR, SPLIT_BRAIN, what, why=why, certain=False))
     harmless = [node.name for node in state.members if node.name in surplus and not node.unclean]
     findings += [remembered_node(name, state.asked) for name in harmless if name not in reported]
     return tuple(sorted(findings, key=lambda finding: finding.severity.rank))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from io import BufferedReader, BytesIO
@@ -10,29 +10,35 @@ from pathlib import Path
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
+from corotui.cluster.redaction import redact
 from corotui.diagnosis.doctor.archived_conditions import split_ended
 from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
 from corotui.diagnosis.doctor.conclusions import PartResults, conclude, logged_errors
 from corotui.diagnosis.doctor.file_incidents import incident_results
 from corotui.diagnosis.doctor.from_cib import diagnose_cib
-from corotui.diagnosis.doctor.part_findings import add_status, check_parts
+from corotui.diagnosis.doctor.part_findings import check_parts
 from corotui.diagnosis.doctor.past_events import diagnose_archive
 from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
-from corotui.diagnosis.doctor.surplus_nodes import surplus_in_archives
+from corotui.diagnosis.doctor.status_picture import agrees
 from corotui.errors import CorotuiError, FileError
+from corotui.monitor.resource_findings import STANDBY_UNFIT
 from corotui.monitor.resources import remembered_node
 from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report
 from corotui.stack.logs.gap_text import gap_text
 from corotui.stack.logs.material import Material
 from corotui.stack.logs.parts import PartKind, TextPart
-from corotui.stack.logs.summary import summarize_log
+from corotui.stack.logs.summary import LogSummary, summarize_log
 from corotui.stack.logs.unpack import is_archive
 from corotui.stack.pacemaker.files import CibFile, find_cib, open_input
 from corotui.stack.pacemaker.offline import load_cluster, local_shell, with_planned_actions
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 _HEAD = 4096
 _MAX_SKIPPED = 5
+_MAX_QUOTE = 160
 _COLLECT_LOGS = "journalctl -o short-iso-precise --since -1d > $(hostname).log"
 _COLLECT_STATE = "corosync-quorumtool -s > status.txt; cibadmin --query > cib.xml"
 _CibInput = str | tuple[str, BufferedReader]
@@ -50,7 +56,9 @@ class FileDiagnosis:
     limits: tuple[str, ...] = ()
     """Sentences about what the files cannot show."""
     is_complete: bool = True
-    """False if the files do not show the state of the cluster, as with logs alone."""
+    """False if the files could not have shown every failure, as with logs alone or a status that is cut."""
+    recorded: Pacemaker | None = None
+    """The state that a CIB has recorded, if the findings are about that state and not about a simulated one."""
 
 
 async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
@@ -126,45 +134,97 @@ async def _diagnose(
     containers: Sequence[_CibInput],
 ) -> FileDiagnosis:
     summary = material.summarize()
-    parts = check_parts([part for part in material.parts if not (nodes and part.source.endswith("/corosync.conf"))])
-    surplus = surplus_in_archives(nodes)
-    archived, covered = _from_archives(nodes, parts, surplus)
+    surplus = _surplus_in_archives(nodes)
+    own = [part for part in material.parts if not (nodes and part.source.endswith("/corosync.conf"))]
+    parts = check_parts(own, nodes, surplus)
+    archived, covered = _from_archives(nodes, parts)
     errors = logged_errors(material, summary, parts.failed, covered)
     checked = [part for part in material.parts if part not in parts.skipped]
     used = {*material.logs, *(part.source for part in checked), *(error.line.source for error in errors)}
-    has_text = bool(used or nodes or summary.messages)
+    has_text = bool(used or nodes or summary.messages or parts.conf)
     cib = await _cib_diagnosis(material, containers, surplus, is_needed=not has_text)
     if cib is not None and not has_text:
-        return replace(cib, limits=(*cib.limits, _CIB_LIMIT, *_skipped(material, parts, used)))
+        limits = [*cib.limits, _CIB_LIMIT, *_skipped(material, parts, used)]
+        return replace(cib, limits=tuple(limits), is_complete=cib.is_complete and not parts.has_unread_status)
     if not has_text:
         raise _nothing_found(paths, material, parts, events)
-    unchecked = () if cib is None or cib.is_complete else cib.findings
-    if cib is not None and cib.is_complete:
-        parts.pacemaker = list(cib.findings) or parts.pacemaker  # the CIB shows the reasons too
-        parts.shows_state = True
+    has_cib = cib is not None and bool(cib.source)
+    is_recorded = _is_recorded(parts, cib)
+    if cib is not None and has_cib:
+        parts.pacemaker = _merged(parts.pacemaker, cib.findings, is_same_state=is_recorded)
     incidents, missing = incident_results(events, material.errors, paths, surplus)
     conclusions = conclude(errors, summary, parts, incidents)
     notes = (*archived, *missing, *(remembered_node(name, asked) for name, asked in surplus.items()))
-    findings = [*conclusions.findings, *(notes if nodes else ()), *unchecked]
+    findings = [*conclusions.findings, *(notes if nodes else ()), *(cib.findings if cib and not has_cib else ())]
     findings.sort(key=lambda finding: finding.severity.rank)
+    is_complete = _shows_state(parts, cib) and not material.has_more_parts
     limits = [*(cib.limits if cib else ()), *_skipped(material, parts, used)]
-    if not conclusions.shows_cause and not nodes and (findings or not parts.shows_state):
-        commands = _COLLECT_LOGS if cib else f"{_COLLECT_LOGS}; {_COLLECT_STATE}"
-        lacks = "may not show the cause" if findings else "does not show the state of the cluster"
+    if not is_complete:
+        limits += _doubts(parts, findings, summary if material.logs and material.errors.is_excerpt else None)
+    if not conclusions.shows_cause and not nodes and (findings or not is_complete):
+        commands = _COLLECT_LOGS if cib and cib.is_complete else f"{_COLLECT_LOGS}; {_COLLECT_STATE}"
+        lacks = "may not show the cause" if findings else "does not show the whole state of the cluster"
         limits.append(f"The input {lacks}. Run `{commands}` on each node, and pass those files too.")
     title = ", ".join(node.name for node in nodes)
-    source = _contents(material, checked, nodes, has_cib=cib is not None and cib.is_complete)
-    return FileDiagnosis(title, tuple(findings), source, tuple(limits), parts.shows_state or bool(nodes))
+    source = _contents(material, checked, nodes, has_cib=has_cib)
+    return FileDiagnosis(title, tuple(findings), source, tuple(limits), is_complete)
 
 
-def _from_archives(
-    nodes: Sequence[ArchivedNode], parts: PartResults, surplus: Collection[str]
-) -> tuple[list[Finding], set[str]]:
+def _doubts(parts: PartResults, findings: Sequence[Finding], log: LogSummary | None) -> Iterator[str]:
+    """Yield why the input proves no health. Beside a certain error, only damaged lines are worth a mention."""
+    has_error = any(finding.certain and finding.severity is Severity.ERROR for finding in findings)
+    if not has_error or any(status.unread for status in parts.statuses):
+        yield from parts.doubts
+    if log is not None and log.unknown and not findings:
+        quote = excerpt(redact(log.unknown[-1]), _MAX_QUOTE)
+        yield f'corotui does not know {format_count(log.unknown_count, "line")}, such as "{quote}".'
+
+
+def _is_recorded(parts: PartResults, cib: FileDiagnosis | None) -> bool:
+    """True if the CIB shows the same state as each status."""
+    recorded = cib.recorded if cib else None
+    return recorded is not None and all(agrees(status.state, recorded) for status in parts.statuses)
+
+
+def _shows_state(parts: PartResults, cib: FileDiagnosis | None) -> bool:
+    """True if the input would have shown a failure. If it has anything about Pacemaker, that must be whole."""
+    if parts.statuses:
+        return not parts.doubts or _is_recorded(parts, cib)
+    if cib is not None:
+        return cib.is_complete
+    return parts.shows_quorum and not parts.has_unread_status
+
+
+def _merged(from_status: Sequence[Finding], from_cib: Sequence[Finding], *, is_same_state: bool) -> list[Finding]:
+    """Return the findings of both. For the same state, the CIB's reasons stand for the effects that a status shows."""
+    if not is_same_state:
+        return [*from_status, *from_cib]
+    about_resources = any(finding.code.startswith(("resource-", "ticket-")) for finding in from_cib)
+
+    def is_explained(finding: Finding) -> bool:
+        reasons = [other for other in from_cib if other.severity.rank <= finding.severity.rank]
+        if not finding.code.startswith("resource-") or finding.code == STANDBY_UNFIT:
+            return any(other.code == finding.code for other in reasons)
+        return bool(reasons) or finding.severity is Severity.INFO or (about_resources and not finding.certain)
+
+    return [*from_cib, *(finding for finding in from_status if not is_explained(finding))]
+
+
+def _surplus_in_archives(nodes: Sequence[ArchivedNode]) -> dict[str, str]:
+    """Return the surplus nodes in the output of crm_mon, each with the node whose output lists it."""
+    confs = [node.conf for node in nodes if node.conf is not None]
+    found: dict[str, str] = {}
+    for node in nodes:
+        if node.status is None:
+            continue
+        for name in surplus_members(node.status.state, confs):
+            found.setdefault(name, node.name)
+    return found
+
+
+def _from_archives(nodes: Sequence[ArchivedNode], parts: PartResults) -> tuple[list[Finding], set[str]]:
     """Add the state in support archives to `parts`. Return the other findings, and the messages that they cover."""
     covered = {logged.explanation.message.key for node in nodes for logged in summarize_log(node.log).problems}
-    for node in nodes:
-        if node.status is not None:
-            add_status(parts, node.status, surplus)
     current, ended = split_ended(nodes)
     findings = diagnose_archive(current)
     parts.corosync += [finding for finding in findings if finding.severity is Severity.ERROR]
@@ -179,7 +239,7 @@ async def _cib_diagnosis(
         if not isinstance(container, str):
             container[1].seek(0)
     texts: list[_CibInput] = [(name, BufferedReader(BytesIO(data))) for name, data in material.cibs.items()]
-    confs = [part.text.encode() for part in material.parts if part.kind is PartKind.CONF]
+    confs = [part.text.encode() for part in material.parts if part.is_whole_conf]
     try:
         file = find_cib([*containers, *texts])
         if file is None:
@@ -196,9 +256,14 @@ async def _cib_diagnosis(
 
 async def _from_cib(file: CibFile, reported: Collection[str] = ()) -> FileDiagnosis:
     shell = local_shell()
-    cluster = await with_planned_actions(shell, await load_cluster(shell, file))
+    loaded = await load_cluster(shell, file)
+    cluster = await with_planned_actions(shell, loaded)
     title = f"{file.name}: {cluster.state.summary}"
-    return FileDiagnosis(title, await diagnose_cib(shell, cluster, reported), "the CIB", cluster.limits)
+    # A simulated start does not prove that a service works.
+    is_down = any(service.state is ServiceState.DOWN for service in loaded.state.services)
+    is_recorded = not loaded.is_assumed and (cluster.state is loaded.state or not is_down)
+    findings = await diagnose_cib(shell, cluster, reported)
+    return FileDiagnosis(title, findings, "the CIB", cluster.limits, is_recorded, loaded.state if is_recorded else None)
 
 
 def _contents(material: Material, checked: Sequence[TextPart], nodes: Sequence[ArchivedNode], *, has_cib: bool) -> str:
@@ -218,7 +283,8 @@ def _skipped(material: Material, parts: PartResults, used: Collection[str]) -> l
     sentences += dict.fromkeys(f"Skipped in {part.source}: {text}." for part, text in parts.skipped.items())
     if len(sentences) > _MAX_SKIPPED:
         sentences[_MAX_SKIPPED:] = [f"Skipped {format_count(len(sentences) - _MAX_SKIPPED, 'more part')}."]
-    if names := [name for name in material.texts if name not in used and name not in material.cibs]:
+    known = {*used, *material.cibs, *(part.source for part in parts.skipped)}
+    if names := [name for name in material.texts if name not in known]:
         sentences.append(f"Skipped {format_list(names, most=_MAX_SKIPPED)}: no log, status, CIB or error was found.")
     return sentences
 

@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.commands import command
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import excerpt
@@ -46,7 +47,6 @@ from corotui.stack.facts.gather import gather_facts
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.messages import matches_entry
 from corotui.stack.messages.start_reasons import causal_lines
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
 
 Sleep = Callable[[float], Awaitable[object]]
 """A function that waits for a number of seconds, like asyncio.sleep."""

@@ -7,29 +7,34 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
+from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.phrasing import format_list
+from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.version import Version
+from corotui.diagnosis.doctor.archives import ArchivedNode
 from corotui.diagnosis.doctor.conclusions import PartResults
-from corotui.diagnosis.doctor.corosync_status import conclusion, explain_links, explain_quorum
+from corotui.diagnosis.doctor.corosync_status import conclusion, explain_links, explain_quorum, read_quorum
 from corotui.diagnosis.doctor.error_findings import entry_remedies
 from corotui.diagnosis.doctor.saved_status import SavedStatus, read_status
 from corotui.diagnosis.doctor.status_findings import status_findings
-from corotui.diagnosis.doctor.surplus_nodes import surplus_members
+from corotui.diagnosis.doctor.status_picture import compare_statuses, membership_findings
 from corotui.monitor.resource_findings import failures_of
 from corotui.monitor.resources import remembered_node
+from corotui.monitor.tools import QuorumStatus, parse_quorum
 from corotui.patterns import regex
-from corotui.setup.prerequisites.corosync import conf_diagnostics
+from corotui.ssh.remote_script import text_of
 from corotui.stack.logs.parts import PartKind, TextPart
 from corotui.stack.messages.dictionary import ExplainedMessage
 from corotui.stack.messages.scope import names_stack_unit
+from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 _RELEASES: tuple[Version, ...] = (DEFAULT_RELEASE, Version(2, 4, 5), Version(1, 4, 7))
 _UNIT = regex(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)")
-_ELISION = regex(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
+_LEFT_CONSTRAINT = regex(r"\bcli-(?:ban|prefer)-[\w.-]{1,200}?(?=-rule|[^\w.-])")
 _ENTRIES = {
     "majority-lost": "pacemaker-quorum-lost",
     "node-unclean": "node-unclean",
@@ -54,36 +59,44 @@ _CODES = {
 """The code with which the doctor reports the same state on a running cluster."""
 
 
-def check_parts(parts: Sequence[TextPart]) -> PartResults:
-    """Return what the parts show."""
+def check_parts(
+    parts: Sequence[TextPart], archived: Sequence[ArchivedNode] = (), surplus: Collection[str] = ()
+) -> PartResults:
+    """Return what the parts and the statuses in archives show. The `surplus` nodes are reported elsewhere."""
     results = PartResults()
-    confs = [part for part in parts if part.kind is PartKind.CONF and _is_whole_conf(part)]
+    statuses = [node.status for node in archived if node.status is not None]
+    outputs = [text_of(node.outputs, "quorumtool") for node in archived]
+    quorums = list(filter(None, map(parse_quorum, outputs)))
     for part in parts:
-        if part in confs:
+        if part.is_whole_conf:
             results.conf += _conf_findings(part)
         elif part.kind is PartKind.CONF:
             results.skipped[part] = "a corosync.conf that is incomplete or has placeholders"
         elif part.kind is PartKind.CIB_TEXT:
             results.skipped[part] = "Pacemaker's configuration as text; save it with `cibadmin --query`"
+            results.conf += _left_constraints(part)
         elif part.kind is PartKind.UNIT:
             results.units += _unit_findings(part)
         elif part.kind in (PartKind.QUORUM, PartKind.LINKS):
-            _add_corosync(results, part)
-        elif status := read_status(part.lines, is_xml=part.kind is PartKind.PACEMAKER_XML):
-            surplus = surplus_members(status.state, [conf.text.encode() for conf in confs])
-            results.pacemaker += [replace(remembered_node(name, None), severity=Severity.WARNING) for name in surplus]
-            add_status(results, status, surplus)
+            quorums += _add_corosync(results, part)
+        elif status := read_status(part):
+            statuses.append(status)
         else:
             results.skipped[part] = "an incomplete status of Pacemaker"
+            results.has_unread_status = True
+    disagreements = list(membership_findings(quorums))
+    results.corosync += disagreements
+    results.shows_quorum = not disagreements and any(quorum.quorate is not None for quorum in quorums)
+    picture = compare_statuses(statuses)
+    results.statuses = picture.current
+    results.doubts = picture.doubts
+    results.pacemaker += picture.findings
+    confs = [part.text.encode() for part in parts if part.is_whole_conf]
+    for status in picture.current:
+        left = [name for name in surplus_members(status.state, confs) if name not in surplus]
+        results.pacemaker += [replace(remembered_node(name, None), severity=Severity.WARNING) for name in left]
+        _add_status(results, status, (*surplus, *left))
     return results
-
-
-def _is_whole_conf(part: TextPart) -> bool:
-    if part.source.endswith("corosync.conf"):
-        return True
-    text = re.sub(r"(?m)^\s*#.*", "", part.text)
-    sections = re.findall(r"(?m)^\s*(totem|nodelist|quorum|logging)\s*\{", text)
-    return "totem" in sections and len(sections) > 1 and not _ELISION.search(text)
 
 
 def _conf_findings(part: TextPart) -> list[Finding]:
@@ -92,11 +105,28 @@ def _conf_findings(part: TextPart) -> list[Finding]:
     releases = _RELEASES[:2] if "nodelist" in part.text else _RELEASES
     if re.search(r"knet|linknumber|link_mode", part.text):
         releases = _RELEASES[:1]
-    checks = [conf_diagnostics(document, release, {}) for release in releases]
-    best = min(checks, key=lambda findings: sum(finding.severity is Severity.ERROR for finding in findings))
+    checks = [[as_finding(item, part.offset) for item in check(document, release=release)] for release in releases]
+    best = min(checks, key=_misfit)
     remedy = Remedy("correct corosync.conf", manual="Run `corotui conf check FILE` for the change.")
     errors = [replace(finding, remedies=(remedy,)) for finding in best if finding.severity is Severity.ERROR]
     return errors + [finding for finding in best if finding.severity is Severity.WARNING]
+
+
+def _misfit(findings: Sequence[Finding]) -> tuple[bool, int]:
+    errors = [finding.code for finding in findings if finding.severity is Severity.ERROR]
+    return "conf-older-release" in errors, len(errors)
+
+
+def _left_constraints(part: TextPart) -> Iterator[Finding]:
+    if names := list(dict.fromkeys(_LEFT_CONSTRAINT.findall(part.text))):
+        manual = "Unless it is still wanted, remove it with `pcs resource clear NAME` or `crm resource clear NAME`."
+        yield Finding(
+            Severity.WARNING,
+            "constraint-left-over",
+            f"A move or ban command has left {format_list(names, most=4)}.",
+            why="Such a constraint also applies in a failover.",
+            remedies=(Remedy("remove the constraint", manual=manual),),
+        )
 
 
 def _unit_findings(part: TextPart) -> Iterator[Finding]:
@@ -117,26 +147,27 @@ def _unit_findings(part: TextPart) -> Iterator[Finding]:
     yield Finding(Severity.WARNING, "unit-down", f"{what}.", remedies=(Remedy("check the unit", manual=manual),))
 
 
-def _add_corosync(results: PartResults, part: TextPart) -> None:
+def _add_corosync(results: PartResults, part: TextPart) -> list[QuorumStatus]:
+    """Add what the output of one node shows, and return its quorum for the comparison with the others."""
     lines = list(filter(None, map(str.strip, part.lines)))
-    for found in explain_quorum(lines) if part.kind is PartKind.QUORUM else explain_links(lines):
+    quorum = read_quorum(lines) if part.kind is PartKind.QUORUM else None
+    for found in explain_links(lines) if quorum is None else explain_quorum(quorum):
         entry = found.message
         results.entries.append(found)
-        results.shows_state = True
         if entry.severity != "info":
             code = _CODES.get(entry.key, entry.key.removeprefix("status "))
             finding = Finding(Severity(entry.severity), code, found.sentence, why=entry.means)
             results.corosync.append(replace(finding, remedies=entry_remedies(entry)))
+    return [] if quorum is None else [quorum]
 
 
-def add_status(results: PartResults, status: SavedStatus, surplus: Collection[str]) -> None:
+def _add_status(results: PartResults, status: SavedStatus, surplus: Collection[str]) -> None:
     """Add what a status of Pacemaker shows. The `surplus` nodes are already reported as missing from corosync.conf."""
     state = status.state
     nodes = tuple(node for node in state.nodes if node.unclean or node.name not in surplus)
     findings = status_findings(replace(status, state=replace(state, nodes=nodes)))
     results.pacemaker += findings
     results.entries += _entries(status, findings)
-    results.shows_state = True
     results.has_exit_reason = results.has_exit_reason or status.has_exit_reason
     results.failed.update(failure.resource for failure in state.failures)
     for resource in state.resources:
@@ -162,6 +193,6 @@ def _entries(status: SavedStatus, findings: Sequence[Finding]) -> Iterator[Expla
     for key, items in lists.items():
         if items:
             yield conclusion(key, format_list(items, most=10))
-    if status.shows_nodes and not findings:
+    if status.is_whole and not findings:
         online = format_list([node.name for node in state.nodes if node.online], most=10)
         yield conclusion("status pacemaker-healthy", f"Online: {online}.")

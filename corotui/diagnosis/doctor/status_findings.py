@@ -8,16 +8,22 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.redaction import redact
 from corotui.diagnosis.doctor.error_findings import retry_remedy
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resource_findings import STANDBY_UNFIT, failure_evidence, failures_of
+from corotui.monitor.resource_findings import INSTANCE_MISSING, STANDBY_UNFIT, failure_evidence, failures_of
 from corotui.monitor.resources import pacemaker_findings
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.values import INFINITY, PROMOTION_SCORE, format_score, parse_score
 
+_NOTICE = "status-notice"
+_MAX_NOTICES = 4
+_MAX_QUOTE = 200
 _FAILURE_CODES = ("resource-failed", "fence-device-down", "resource-failed-once")
+_FROM_ABSENCE = ("resource-stopped", "resource-not-promoted", "resource-no-failover", INSTANCE_MISSING)
 _CAUSAL_ORDER = (
     *("majority-lost", "node-unfenceable", "node-unclean", "resources-off", "resource-twice", "resource-failed"),
     *("fence-device-down", "node-unhealthy", STANDBY_UNFIT, "pacemaker-maintenance", "node-standby"),
@@ -42,7 +48,8 @@ def status_findings(status: SavedStatus) -> list[Finding]:
     nodes = tuple(NodeView(node.name, False, 0.0, node_id=node.node_id or -1) for node in state.members)
     checked = pacemaker_findings(state, Ring(False, state.quorate, len(nodes), (), nodes))
     findings = [_adapted(status, finding) for finding in checked if _is_shown(status, finding)]
-    findings += (*_cluster(status), *_other_failures(state), *_attributes(status))
+    findings += (*_cluster(status), *_other_failures(state), *_attributes(status), *_rejected_standbys(status))
+    findings += (*_fail_counts(status), *_notices(status))
     return _with_one_stop(state, sorted(findings, key=_position))
 
 
@@ -76,7 +83,7 @@ def _no_controller() -> Finding:
 def _is_shown(status: SavedStatus, finding: Finding) -> bool:
     if finding.code == "fencing-off":
         return status.shows_options
-    return status.shows_nodes or finding.code not in ("resource-no-failover", "resource-instance-missing")
+    return status.shows_nodes or finding.code not in ("resource-no-failover", INSTANCE_MISSING)
 
 
 def _adapted(status: SavedStatus, finding: Finding) -> Finding:
@@ -90,10 +97,22 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     elif finding.code == "resource-stopped" and state.quorate and not status.shows_options:
         has_node = not status.shows_nodes or any(node.state == "online" for node in state.nodes)
         finding = replace(finding, why="" if has_node else finding.why)  # the text shows no constraints
+    if finding.code == INSTANCE_MISSING and not status.shows_options:
+        why = "A constraint may keep it from that node. The output shows no constraints."
+        finding = replace(finding, severity=Severity.INFO, why=why)
+    if not _is_proven(status, finding.code):
+        finding = replace(finding, certain=False)
     is_down = any(service.state is ServiceState.DOWN for service in state.services)
     if is_down and finding.code in ("resource-failed", "resource-stopped"):
         return replace(finding, severity=Severity.ERROR)
     return finding
+
+
+def _is_proven(status: SavedStatus, code: str) -> bool:
+    """False if a missing line, a cut line or a dependency on a disabled resource would look the same."""
+    if code == "resource-stopped" and status.has_disabled:
+        return False
+    return code not in _FROM_ABSENCE or (status.instances.is_whole and not status.unread)
 
 
 def _with_failure_first(finding: Finding) -> Finding:
@@ -171,3 +190,41 @@ def _attributes(status: SavedStatus) -> Iterator[Finding]:
         for pattern, code, meaning in _ATTRIBUTES:
             if re.fullmatch(pattern, f"{name}={value}"):
                 yield Finding(Severity.WARNING, code, f"{node} {meaning} ({name}={value}).", node)
+
+
+def _rejected_standbys(status: SavedStatus) -> Iterator[Finding]:
+    """One negative score is not enough, because the workers of a healthy HANA scale-out have one too."""
+    for resource in status.state.service_resources:
+        standbys = [node for node in resource.nodes if node not in resource.promoted]
+        name = f"{PROMOTION_SCORE}{resource.name}"
+        if (
+            resource.promoted
+            and standbys
+            and all(parse_score(status.attributes.get((node, name), "0")) < 0 for node in standbys)
+        ):
+            what = f"{resource.name} cannot be promoted on {format_list(standbys, most=4)}, because {name} is negative."
+            why = "The agent has rejected every standby, so the service would stay down after a failure."
+            yield Finding(Severity.WARNING, STANDBY_UNFIT, what, place=resource.name, why=why)
+
+
+def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
+    """A fail count outlives its failed action, and an output may omit those."""
+    listed = {(failure.resource, failure.node) for failure in status.state.failures}
+    for item in status.fail_counts[:MAX_LISTED]:
+        if item.failures > 0 and (item.resource, item.node) not in listed:
+            is_banned = item.failures >= (item.threshold or INFINITY)
+            yield Finding(
+                Severity.WARNING if is_banned else Severity.INFO,
+                "resource-failed" if is_banned else "resource-failed-once",
+                f"{item.resource} has the fail count {format_score(item.failures)} on {item.node}.",
+                why="It may not run there until the failure is cleared." if is_banned else "",
+                remedies=(retry_remedy(item.resource),),
+            )
+
+
+def _notices(status: SavedStatus) -> Iterator[Finding]:
+    unclean = {node.name for node in status.state.nodes if node.unclean}
+    if pending := [name for name in dict.fromkeys(status.state.pending_fencing) if name not in unclean]:
+        yield Finding(Severity.WARNING, _NOTICE, f"The fencing of {format_list(pending, most=4)} is pending.")
+    for text in status.notices[:_MAX_NOTICES]:
+        yield Finding(Severity.WARNING, _NOTICE, f'The status says: "{excerpt(redact(text), _MAX_QUOTE)}"')

@@ -7,6 +7,7 @@ from dataclasses import replace
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.diagnosis.incidents.model import Incident, ReplayResult, SchedulerDecision, TriggerKind
 from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.limits import MAX_SAVED_ELEMENTS
 from corotui.stack.pacemaker.input_changes import InputChange, InputChangeKind
 from corotui.stack.pacemaker.values import INFINITY, format_score
 
@@ -32,6 +33,10 @@ _CAUSES = {
 _UNVERIFIED = {
     ReplayResult.NOT_TRIED: "To verify the cause, select this incident in `corotui why`.",
     ReplayResult.INPUT_MISSING: "The cause is not verified, because {input} or the input before it was not found.",
+    ReplayResult.INPUT_UNREADABLE: (
+        "The cause is not verified, because {input} or an input before it is damaged, or because the inputs together "
+        f"exceed the limit of {MAX_SAVED_ELEMENTS:,} elements."
+    ),
     ReplayResult.FAILED: "The cause is not verified, because `crm_simulate` is not installed or failed on {input}.",
     ReplayResult.DIFFERENT: "The cause is not verified, because `crm_simulate` decides differently on {input}.",
     ReplayResult.UNEXPLAINED: "No difference between {input} and the input before it explains that.",

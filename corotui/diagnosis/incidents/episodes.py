@@ -332,12 +332,18 @@ class _Sweep:
                 return episode
             if signal is Signal.FENCE and _is_same_transition(episode.signals[-1][1], event):
                 return episode
+            if signal is Signal.FENCE and self._lacks_membership(episode) and event.at - episode.last <= _UNTIL_NOTICED:
+                return episode
             is_related = not subjects or not episode.nodes.isdisjoint(subjects)
             if signal is Signal.FENCE:  # a remote or guest node is lost when its connection or its machine fails
                 is_related = is_related or not episode.failed_resources.isdisjoint((event.target, event.resource))
             if event.at - (episode.last if is_related else episode.last_change) <= QUIET:
                 return episode
         return None
+
+    def _lacks_membership(self, episode: Episode) -> bool:
+        """True if the logs show only a lost token, and not who left. People shorten logs."""
+        return not episode.nodes and all(self._change_of(event) is None for _, event in episode.signals)
 
     def _shares_failure(self, episode: Episode, event: LogEvent) -> bool:
         """True if the same operation has just failed in the episode. One cause can affect it on all nodes."""

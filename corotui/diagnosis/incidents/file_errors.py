@@ -26,12 +26,17 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.logs.model import LogEvent, LogLine
 
+_LEAD = 120.0  # seconds
+_MAX_PRECEDING = 3
+_INFERRED = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.SILENT, TriggerKind.NETWORK)
+"""The triggers that no line of the lost node explains."""
+
 
 def with_errors_in_files(
     collected: ErrorCollector, index: EventIndex, incidents: Sequence[Incident], changes: Sequence[LoggedChange]
 ) -> list[Incident]:
     """Return the incidents with the errors that any program logged before their failures."""
-    if not any(map(_has_failed, incidents)):
+    if not any(_has_failed(incident) or _is_unexplained(incident, collected) for incident in incidents):
         return list(incidents)
     logged = read_errors(collected.lines())
     errors = related_errors(logged)
@@ -41,9 +46,24 @@ def with_errors_in_files(
             own = [*_errors_of(incident, index, errors), *incident.errors]
             quoted = [*own, *_errors_while_waiting(incident, index, logged, {error.text for error in own})]
             completed.append(with_background(index, incident, changes, _distinct(quoted)))
+        elif _is_unexplained(incident, collected):
+            completed.append(replace(incident, errors=(*incident.errors, *_preceding_errors(incident, logged))))
         else:
             completed.append(incident)
     return completed
+
+
+def _is_unexplained(incident: Incident, collected: ErrorCollector) -> bool:
+    """In a whole log, some unrelated error precedes any moment."""
+    return incident.trigger.kind in _INFERRED and collected.is_excerpt
+
+
+def _preceding_errors(incident: Incident, errors: Sequence[LoggedError]) -> list[LastError]:
+    """Return the last abnormal lines before an incident that its timeline does not have. They are not called causes."""
+    known = {event.line.text for entry in incident.timeline for event in entry.events}
+    found = _in_period(errors, incident, incident.start - _LEAD, incident.start)
+    quotes = {error.quote: error for error in found if not any(error.message.text in text for text in known)}
+    return [replace(_statement(error, error.host), gives_reason=False) for error in quotes.values()][-_MAX_PRECEDING:]
 
 
 def _has_failed(incident: Incident) -> bool:

@@ -12,6 +12,7 @@ from statistics import median
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import one_line
@@ -35,7 +36,6 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.messages import OWN_ATTRIBUTES
 from corotui.stack.logs.model import JOURNAL, Boot, GapKind, LogEvent, LogGap, LogLine, LogSet, LogSource, NodeLogs
 from corotui.stack.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
 
 MAX_LINES: Final = 100_000
 """The maximum number of relevant lines from one log. The newest lines are kept."""

@@ -192,6 +192,7 @@ class ReplayResult(StrEnum):
     VERIFIED = "verified"
     NOT_TRIED = "not-tried"
     INPUT_MISSING = "input-missing"
+    INPUT_UNREADABLE = "input-unreadable"
     FAILED = "failed"
     DIFFERENT = "different"
     """The simulation does not have the action."""

@@ -51,20 +51,25 @@ async def verify_on_nodes(shells: Shells, index: EventIndex, incidents: Sequence
 
 def verify_in_files(paths: Sequence[str], index: EventIndex, incidents: Sequence[Incident]) -> list[Incident]:
     """Return the incidents with the causes of their decisions, which are replayed with the tools on this machine."""
-    names: set[str] = set()
-    for incident in incidents:
-        for decision in incident.decisions:
-            if transition := index.transitions.get(decision.evidence[0]):
-                names.update(input_name(item.saved.detail) for item in (transition.input, *transition.earlier))
-                names.update(map(input_name, preceding_paths(transition.input.saved.detail)))
-            if revised := _revised_input(index, decision):
-                names.add(input_name(revised.saved.detail))
+    names = {name for incident in incidents for decision in incident.decisions for name in _inputs(index, decision)}
     found = inputs_in_files(paths, names)
 
     async def read(_node: str, path: str) -> list[ET.Element]:
         return found.get(input_name(path), [])
 
-    return asyncio.run(_Verifier(index, read, lambda _: local_shell()).verify(incidents))
+    unreadable = {name for name, roots in found.items() if not roots}
+    return asyncio.run(_Verifier(index, read, lambda _: local_shell(), unreadable).verify(incidents))
+
+
+def _inputs(index: EventIndex, decision: SchedulerDecision) -> set[str]:
+    """Return the names of the inputs that the replay of a decision may need."""
+    names: set[str] = set()
+    if transition := index.transitions.get(decision.evidence[0]):
+        names.update(input_name(item.saved.detail) for item in (transition.input, *transition.earlier))
+        names.update(map(input_name, preceding_paths(transition.input.saved.detail)))
+    if revised := _revised_input(index, decision):
+        names.add(input_name(revised.saved.detail))
+    return names
 
 
 def _revised_input(index: EventIndex, decision: SchedulerDecision) -> SavedInput | None:
@@ -86,6 +91,7 @@ class _Verifier:
     read: Callable[[str, str], Awaitable[list[ET.Element]]]
     """Returns the files that can be the one with a node and a path."""
     shell: Callable[[str], Shell]
+    unreadable: set[str] = field(default_factory=set)
     _files: dict[LogEvent, list[ET.Element]] = field(default_factory=dict)
     _replays: dict[SavedInput, InputReplay] = field(default_factory=dict)
 
@@ -100,8 +106,13 @@ class _Verifier:
                     decisions.append(await self._verified(decision) if clock() < deadline else decision)
                 except (CorotuiError, RecursionError):
                     decisions.append(replace(decision, replay=ReplayResult.FAILED))
-            verified.append(with_verified_decisions(incident, decisions))
+            verified.append(with_verified_decisions(incident, list(map(self._with_damage, decisions))))
         return verified
+
+    def _with_damage(self, decision: SchedulerDecision) -> SchedulerDecision:
+        if decision.replay is ReplayResult.INPUT_MISSING and self.unreadable & _inputs(self.index, decision):
+            return replace(decision, replay=ReplayResult.INPUT_UNREADABLE)
+        return decision
 
     async def _verified(self, decision: SchedulerDecision) -> SchedulerDecision:
         transition = self.index.transitions.get(decision.evidence[0])

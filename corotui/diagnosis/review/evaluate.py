@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
 
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
@@ -17,6 +18,19 @@ from corotui.diagnosis.review.outcomes import evaluate_failure, with_decided_rac
 from corotui.diagnosis.review.text import describe_failure, describe_fate
 from corotui.monitor.quorum import members_without_device
 from corotui.stack.pacemaker.simulation import Simulation
+
+CHECK_CODES: Final = frozenset(
+    {
+        "bond-lacp-slow",
+        "bond-mode",
+        "conf-consensus-short",
+        "conf-proxmox-two-node",
+        "conf-proxmox-watchdog",
+        "conf-token-cloud",
+        "conf-token-short",
+    }
+)
+"""The findings of `corotui check` that also concern resilience."""
 
 
 def make_review(
@@ -34,6 +48,7 @@ def make_review(
     outcomes = tuple(with_decided_races(outcomes))
     own = (
         *(finding for outcome in outcomes for finding in _outcome_findings(evidence, outcome)),
+        *_elected_takeovers(outcomes),
         *cluster_findings(evidence),
         *pacemaker_findings(evidence, outcomes),
         *sbd_findings(evidence),
@@ -106,9 +121,17 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
         yield Finding(
             Severity.ERROR, "failure-stops-service", consequence, node, remedies=(_manual("allow recovery", advice),)
         )
-    if evidence.resources and any(service.fate is Fate.UNKNOWN for service in outcome.services):
+    if evidence.resources and any(item.fate is Fate.UNKNOWN and item.caveat is None for item in outcome.services):
         what = f"Pacemaker's reaction to a failure of {_subject(failure)} is unknown, because `crm_simulate` failed."
         yield Finding(Severity.ERROR, "review-incomplete", what, node)
+
+
+def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
+    services = (service for outcome in outcomes for service in outcome.services)
+    if names := list(dict.fromkeys(item.service for item in services if item.fate is Fate.UNKNOWN and item.caveat)):
+        what = f"corotui cannot predict a takeover of {format_list(names, most=4)}."
+        why = "In a scale-out system, the agent decides between a local recovery and a takeover by the other site."
+        yield Finding(Severity.WARNING, "review-incomplete", what, why=why)
 
 
 _FENCE_ADVICE = (

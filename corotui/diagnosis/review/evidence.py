@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from corotui.classes import dataclass
-from corotui.conf.platforms import CloudPlatform
+from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.diagnosis.resets.model import Stack, StackQuery
 from corotui.diagnosis.resets.transition import CorosyncSettings
 from corotui.monitor.model import NodeView, Ring
@@ -14,6 +14,12 @@ from corotui.stack.facts.model import NodeFacts, cloud_platform
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import PacemakerNode
+
+_CLOUD_AGENTS = {
+    "ec2": ("fence_aws", "external/ec2", ":aws"),
+    "azure": ("fence_azure_arm", ":azure-"),
+    "google": ("fence_gce", "external/gcpstonith", ":gcp-"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +85,15 @@ class ReviewEvidence:
     @property
     def platform(self) -> CloudPlatform | None:
         """The vendor values for the cloud in which the nodes run, or None outside a cloud."""
-        return cloud_platform(self.facts.values())
+        return cloud_platform(self.facts.values()) or platform_for(self.cloud)
+
+    @property
+    def cloud(self) -> str:
+        """For a CIB file, the provider whose fence agent or resource agent it uses, or ""."""
+        if not self.is_from_file or self.cib is None:
+            return ""
+        agents = " ".join((*self.cib.agents.values(), *(device.agent for device in self.cib.devices)))
+        return next((cloud for cloud, names in _CLOUD_AGENTS.items() if any(name in agents for name in names)), "")
 
     def pacemaker_name(self, node: str) -> str:
         """Return a node's name in Pacemaker."""

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from corotui.cluster.commands import ServiceManager, command
+from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import excerpt, format_count
@@ -294,15 +295,5 @@ def conf_diagnostics(
 
     `latency_ms` is the longest round-trip time between two nodes, or None if it was not measured.
     """
-    return tuple(
-        Finding(
-            severity=diagnostic.severity,
-            code=f"conf-{diagnostic.code}",
-            what=diagnostic.message,
-            place=f"corosync.conf:{diagnostic.line}",
-            why=diagnostic.why,
-        )
-        for diagnostic in check(
-            document, release=release, environment=conf_environment(facts.values(), latency_ms=latency_ms)
-        )
-    )
+    environment = conf_environment(facts.values(), latency_ms=latency_ms)
+    return tuple(map(as_finding, check(document, release=release, environment=environment)))

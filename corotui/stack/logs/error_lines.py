@@ -67,7 +67,9 @@ class _Occurrences:
 class ErrorCollector:
     """Keeps the first and last occurrences of each message that has a word of an error."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, are_picked: bool = True) -> None:
+        """Unset `are_picked` if a tool has collected the files, so that a short one is not a person's selection."""
+        self._longest_picked = MAX_EXCERPT if are_picked else 0
         self._file = _File("")
         self._position = 0
         self._skipped = b""
@@ -111,7 +113,7 @@ class ErrorCollector:
             kept = (*occurrences.first, *occurrences.last)
             weight = 1 + occurrences.count - len(kept)
             for position, file, line in kept:
-                yield ErrorLine(position, file.name, decode_line(line), file.line_count <= MAX_EXCERPT, weight)
+                yield ErrorLine(position, file.name, decode_line(line), file.line_count <= self._longest_picked, weight)
                 weight = 1
 
     def _search_pending(self) -> None:

@@ -180,6 +180,19 @@ def best_first(errors: Iterable[LoggedError]) -> list[LoggedError]:
     return list(distinct.values())
 
 
+def with_fault_before_abort(errors: list[LoggedError]) -> list[LoggedError]:
+    """An abort is an effect if the same program has just logged a known fault. `errors` has the best first."""
+    if not errors or not errors[0].message.entry or errors[0].message.entry.key != "assertion":
+        return errors
+    abort = errors[0]
+    for error in errors[1:]:
+        is_same_program = (error.host, error.message.program) == (abort.host, abort.message.program)
+        is_just_before = _is_after(abort, error) and (abort.at or 0.0) - (error.at or 0.0) <= _LEAD
+        if error.message.entry and error.gives_reason and is_same_program and is_just_before:
+            return [replace(error, score=abort.score), *(other for other in errors if other is not error)]
+    return errors
+
+
 class _Context:
     """The failures in a log."""
 

@@ -28,6 +28,8 @@ from corotui.stack.logs.layouts import FileRole, date_file_length, is_wanted, no
 from corotui.stack.logs.limits import InputLimitError
 from corotui.stack.logs.model import GapKind, LogGap, LogSet, NodeLogs
 from corotui.stack.logs.parser import KEY_PHRASES, can_log_events, parse_events
+from corotui.stack.logs.parts import find_conf
+from corotui.stack.logs.passwords import PasswordFiles, learning, read_passwords
 from corotui.stack.logs.reader import LogReader, TextForm
 from corotui.stack.logs.report_dates import ReportDates
 from corotui.stack.logs.scan import LogScanner, key_phrase_search
@@ -49,9 +51,6 @@ _MAX_GAPS = 50
 _MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
 _STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
 _LOCALTIME = "etc/localtime"
-_CONF_SECTION = regex(
-    rb"(?ms)^# (?:cat )?/etc/(?:corosync|pve)/corosync\.conf[^\n]*\n(.*?)(?:^#==\[|^# [a-z]+ [-/a-z]|^==== |\Z)"
-)
 _PVEREPORT = b"==== general system info ===="
 _REPORT_START = regex(rb'\s*(?:<!DOCTYPE html>|\{\s*"corotui_report")')
 _REPORT_DATA = regex(rb'(?s)<script type="application/json" id="corotui-report">(.*?)</script>')
@@ -90,8 +89,12 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None, errors: ErrorCol
 def visit_files(
     inputs: Sequence[LogInput], wanted: Callable[[PurePosixPath], bool], visit: Callable[[WalkItem], None]
 ) -> None:
-    """Pass each file to `visit`. Raises FileError if a path cannot be opened, or if the input exceeds a limit."""
-    walk = FileWalk(wanted)
+    """Pass each file to `visit`, and learn the passwords in the input.
+
+    Raises FileError if a path cannot be opened, or if the input exceeds a limit.
+    """
+    with_passwords = PasswordFiles()
+    walk = FileWalk(lambda member: wanted(member) or with_passwords.is_wanted(member))
     for source in dict.fromkeys(inputs):
         if isinstance(source, str):
             path = source
@@ -101,7 +104,10 @@ def visit_files(
             items = walk.stream(source[1], ArchivePlace(path, PurePosixPath(), time.time(), is_named=True))
         try:
             for item in items:
-                visit(item)
+                if isinstance(item, SymbolicLink) or item.place.is_named or wanted(item.place.path):
+                    visit(item._replace(read=learning(item.read)) if isinstance(item, OpenFile) else item)
+                elif isinstance(item, OpenFile):
+                    read_passwords(item)
         except OSError as error:
             raise FileError(path, f"cannot be read: {error.strerror}") from error
         except InputLimitError as error:
@@ -204,8 +210,9 @@ class LogFiles:
         try:
             for block in reader.blocks():
                 is_pvereport = is_pvereport or (block.number == 1 and _PVEREPORT in block.data[:2000])
-                if (is_pvereport or place.path.name == "ha.txt") and (conf := _CONF_SECTION.search(block.data)):
-                    self.add_conf(conf[1])
+                may_have_conf = is_pvereport or place.path.name == "ha.txt" or (place.is_named and block.number == 1)
+                if may_have_conf and (conf := find_conf(block.data, is_whole=False)):
+                    self.add_conf(conf)
                 recognized = scanner.feed(block)
                 if self.errors is not None and (scanner.lines or is_expected):
                     self.errors.feed(place.name, block.data, recognized)

@@ -20,6 +20,8 @@ MAX_KEPT_LINES = 300_000
 """Relevant lines that are kept of all logs together."""
 MAX_KEPT_TEXT = 96 << 20
 """Characters in those lines."""
+MAX_SAVED_ELEMENTS = 1_000_000
+"""XML elements in all of Pacemaker's saved inputs that are read for one answer."""
 MAX_LOGS = 5000
 MAX_CPU_SECONDS = 600
 

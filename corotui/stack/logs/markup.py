@@ -38,6 +38,9 @@ def decode_quoted_printable(lines: list[TextLine]) -> list[TextLine]:
     decoded: list[TextLine] = []
     parts: list[TextLine] = []
     for line in lines:
+        if not parts and _BARE_EQUALS.search(line.text.rstrip()):  # a thread can also have text that is not encoded
+            decoded.append(line)
+            continue
         parts.append(line)
         if line.text.endswith("=") and line is not lines[-1]:
             continue

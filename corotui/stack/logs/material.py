@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain, islice
+from itertools import chain, islice, pairwise
 from pathlib import PurePosixPath
 
 from corotui.patterns import regex
@@ -16,10 +16,11 @@ from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
 from corotui.stack.logs.line_order import is_newest_first
 from corotui.stack.logs.model import GapKind, LogGap
 from corotui.stack.logs.parser import can_log_events
-from corotui.stack.logs.parts import PartKind, TextPart, split_parts
+from corotui.stack.logs.parts import STATUS_MARKER, PartKind, TextPart, split_parts
+from corotui.stack.logs.passwords import learn_passwords
 from corotui.stack.logs.reader import LogReader
 from corotui.stack.logs.summary import LogSummarizer, LogSummary
-from corotui.stack.logs.text_input import as_utf8, decode_line, read_chunks, split_lines
+from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, decode_line, read_chunks, split_lines
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
 
 _SAMPLE = 1 << 16
@@ -31,7 +32,8 @@ _MAX_NOTE = 1 << 15
 """A file in a directory that is not a log is searched for errors only up to this size."""
 _MAX_PARTS = 100
 _MAX_CIBS = 4
-_CIB_START = regex(rb"<cib\s+[\w-]+=|<(?:cib|configuration)>\s*<")
+_CIB_START = regex(rb"<cib[\s>]+[\w-]+=|<(?:cib|configuration)>[\s>]*<")
+_CIB_ROOT = regex(rb"<cib\s")
 _STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
 
 
@@ -44,13 +46,14 @@ class Material:
     def __init__(self, events: LogFiles | None = None, *, has_known_layout: bool = False) -> None:
         self.gaps: list[LogGap] = []
         self.parts: list[TextPart] = []
+        self.has_more_parts = False
         self.cibs: dict[str, bytes] = {}
         """The files that contain a CIB, with its passwords."""
         self.logs: list[str] = []
         """The names of the files that have log lines."""
         self.texts: list[str] = []
         """The names of all files that were opened."""
-        self.errors = ErrorCollector()
+        self.errors = ErrorCollector(are_picked=not has_known_layout)
         self._events = events
         self._has_known_layout = has_known_layout
         self._summarizer = LogSummarizer(is_complete=True)
@@ -58,7 +61,9 @@ class Material:
 
     def add_text(self, text: str) -> None:
         """Read a pasted text."""
-        self._read(ArchivePlace("the text", PurePosixPath(), 0.0, is_named=True), [text.encode("utf-8", "replace")])
+        data = text.encode("utf-8", "replace")
+        learn_passwords(data)
+        self._read(ArchivePlace("the text", PurePosixPath(), 0.0, is_named=True), [data])
 
     def add_files(self, inputs: Sequence[LogInput]) -> None:
         """Read files, directories and archives. Raises FileError if one cannot be opened or exceeds a limit."""
@@ -99,7 +104,9 @@ class Material:
     def _read(self, place: ArchivePlace, content: Iterable[bytes]) -> None:
         role = role_of(place.path)
         takes_any_text = place.is_named or not self._has_known_layout
-        chunks = as_utf8(content)
+        content = iter(content)
+        raw = next(content, b"")
+        chunks = as_utf8(chain([raw], content))
         first = next(chunks, b"")
         if self._events is not None and is_corotui_report(first):
             self._add_gap(place, "it is a corotui report; pass it alone")
@@ -108,6 +115,8 @@ class Material:
             self.texts.append(place.name)
         if role is FileRole.CONF:
             self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(first).splitlines()))])
+            if first != raw:
+                self._add_gap(place, "corosync cannot read this file, because it is not saved as UTF-8")
             return
         chunks = chain([first], chunks)
         if takes_any_text:
@@ -123,26 +132,32 @@ class Material:
             self.gaps.append(LogGap(GapKind.CUT_LINES, place.name))
 
     def _without_cib(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        data = next(chunks)
-        start = _CIB_START.search(data)
-        line_start = data.rfind(b"\n", 0, start.start()) + 1 if start else 0
-        if start is None or parse_line(decode_line(data[line_start : start.end()])):  # Pacemaker logs parts of the CIB
-            return chain([data], chunks)
-        data += b"".join(islice(chunks, _CHUNKS_OF_CIB))
-        if len(self.cibs) < _MAX_CIBS:
-            self.cibs[name] = data
-        closing = max(data.rfind(b"</cib>"), data.rfind(b"</configuration>"))
-        end = data.find(b">", closing) + 1 if closing > line_start else len(data)
-        return chain([data[:line_start] + b"\n" * data.count(b"\n", line_start, end) + data[end:]], chunks)
+        for chunk in chunks:
+            start = _CIB_START.search(chunk)
+            line_start = chunk.rfind(b"\n", 0, start.start()) + 1 if start else 0
+            logged = parse_line(decode_line(chunk[line_start : start.end()])) if start else None
+            if start is None or (logged and logged.pid is not None):  # Pacemaker logs parts of the CIB
+                yield chunk
+                continue
+            pieces = [chunk]
+            while len(pieces) <= _CHUNKS_OF_CIB and _is_inside_cib(pieces[-1]) and (more := next(chunks, b"")):
+                pieces.append(more)
+            data = b"".join(pieces)
+            if name in self.cibs or len(self.cibs) < _MAX_CIBS:
+                self.cibs[name] = (self.cibs.get(name, b"") + data)[: _CHUNKS_OF_CIB * BLOCK_SIZE]
+            yield _with_blank_cibs(data, start.start())
 
     def _without_parts(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        for chunk in islice(chunks, _CHUNKS_WITH_PARTS):
-            parts, rest = split_parts(name, chunk)
+        for number, chunk in enumerate(chunks):
+            is_searched = number < _CHUNKS_WITH_PARTS or STATUS_MARKER in chunk
+            parts, rest = split_parts(name, chunk) if is_searched and not self.has_more_parts else ([], chunk)
             self._add_parts(parts)
             yield rest
-        yield from chunks
 
     def _add_parts(self, parts: Sequence[TextPart]) -> None:
+        if len(self.parts) + len(parts) > _MAX_PARTS and not self.has_more_parts:
+            self.has_more_parts = True
+            self.gaps.append(LogGap(GapKind.TRUNCATED, parts[0].source))
         for part in parts[: _MAX_PARTS - len(self.parts)]:
             self.parts.append(part)
             if part.kind is PartKind.CONF and self._events is not None:
@@ -176,6 +191,24 @@ class Material:
             held.append(_with_log_lines_reversed(block))
             size += len(block)
         yield from reversed(held)
+
+
+def _is_inside_cib(chunk: bytes) -> bool:
+    return chunk.rfind(b"</cib>") <= chunk.rfind(b"<cib ")
+
+
+def _with_blank_cibs(data: bytes, first: int) -> bytes:
+    """Replace each CIB with empty lines. One that is cut off ends with its last tag."""
+    starts = [first, *(match.start() for match in islice(_CIB_ROOT.finditer(data, first + 1), _MAX_PARTS))]
+    kept = []
+    position = 0
+    for start, limit in pairwise([*starts, len(data)]):
+        closing = max(data.rfind(tag, start, limit) for tag in (b"</cib>", b"</configuration>"))
+        end = data.find(b">", closing if closing >= 0 else max(start, data.rfind(b"/>", start, limit)), limit) + 1
+        line_start = max(position, data.rfind(b"\n", 0, start) + 1)
+        kept += [data[position:line_start], b"\n" * data.count(b"\n", line_start, end or limit)]
+        position = end or limit
+    return b"".join((*kept, data[position:]))
 
 
 def _with_log_lines_reversed(block: bytes) -> bytes:

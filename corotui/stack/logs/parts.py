@@ -3,35 +3,44 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from enum import Enum, auto
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.patterns import regex
 from corotui.stack.logs.formats import MAX_LINE, split_message
-from corotui.stack.logs.text_input import decode_line, without_decoration
+from corotui.stack.logs.restoring import OutputLine, greatest_widths, joined, may_continue, restored_lines
+from corotui.stack.logs.separators import is_filler
+from corotui.stack.logs.text_input import without_decoration
 
 _MARKERS = (
-    *(
-        b"uorum information",
-        b"Quorate:",
-        b"ed votes:",
-        b"Nodeid",
-        b"Local node ID",
-        b"LINK ID",
-        b"RING ID",
-        b"Loaded: ",
-    ),
+    *(b"uorum information", b"Quorate:", b"ed votes:", b"Nodeid", b"Local node ID", b"LINK ID", b"RING ID"),
     *(b"Current DC", b"ine: [", b"INE: [", b"UNCLEAN", b": standby", b"esources:", b"ctions:", b"): call=", b"(ocf:"),
-    *(b"(stonith:", b"(systemd:", b" Set: ", b" returned '", b"Node List", b"Attributes:", b"totem", b"<summary"),
-    *(b"Summary:", b"be executed (", b"primitive ", b"(class="),
+    *(b"(stonith:", b"(systemd:", b" Set: ", b" returned '", b"Node List", b"Attributes:", b"<summary", b"Summary:"),
+    *(b"be executed (", b"primitive ", b"(class=", b"n Constraints:", b"totem", b"nodelist", b"Loaded: "),
 )
 """Each part contains one of these."""
 _UNTIMED_LINE = regex(rb"\n(?![A-Z][a-z]{2} [ 0-9]{2} [0-9]|[0-9]{4}-[0-9]{2}-).*")
-_QUOTING = regex(r"^(?: {0,3}>)+")
+STATUS_MARKER: Final = b"Current DC: "
+"""Marks a status even if each of its lines begins with a time, as in a log."""
 _PROMPT = regex(r"(?:\[?\w[\w.-]*[@:][^#$]{0,80})?[#$](?: |$)|```")
 _SECTION = r"(?:totem|nodelist|quorum|logging|system|resources|service|amf|aisexec|qb|uidgid|nozzle)\s*\{"
+_ELISION = regex(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
+_REMARK = regex(r"[A-Z].{0,100} [a-z]+ .{0,100}[a-z]:")
+"""A sentence that introduces another output."""
+_XML_ENDS = ("</pacemaker-result>", "</crm_mon>")
 _MAX_INTERRUPTION = 3  # lines
+_MAX_WRAPS = 12
+_CONF_REACH = 1 << 16  # bytes before a section that can belong to the same file
+_LONG_LINE = 30  # characters
+_STATUS_WORDS = frozenset(
+    (
+        *("partition", "with", "WITHOUT", "quorum", "(version", "-", "[", "]", "on", "Started", "Stopped", "FAILED"),
+        *("Master", "Slave", "Promoted", "Unpromoted", "(disabled)", "(unmanaged)", "(blocked)", "(promotable):"),
+    )
+)
 
 
 class PartKind(Enum):
@@ -54,21 +63,34 @@ class TextPart:
     kind: PartKind
     source: str
     lines: tuple[str, ...]
-    """Without the quoting of a mail, but with their indentation."""
+    """As the command printed them. Empty lines stand in for the rest of a line that was wrapped."""
+    offset: int = 0
+    """The number of lines before it in its file."""
 
     @property
     def text(self) -> str:
         return "\n".join(self.lines) + "\n"
 
+    @property
+    def is_whole_conf(self) -> bool:
+        """True for a corosync.conf that is not a fragment and has no placeholders."""
+        if self.kind is not PartKind.CONF or self.source.endswith("corosync.conf"):
+            return self.kind is PartKind.CONF
+        text = re.sub(r"(?m)^\s*#.*", "", self.text)
+        sections = re.findall(r"(?m)^\s*(totem|nodelist|quorum|logging)\s*\{", text)
+        return "totem" in sections and len(sections) > 1 and not _ELISION.search(text)
+
 
 class _Form:
-    def __init__(self, kind: PartKind, *, start: str, body: str, once: str) -> None:
+    def __init__(self, kind: PartKind, *, start: str, body: str, once: str, rest: str = "(?!)") -> None:
         self.kind = kind
         self.start = re.compile(start)
         """A line with which the output, or a useful part of it, begins."""
         self.body = re.compile(f"{start}|{body}")
         self.once = re.compile(once)
         """A line that is printed once. If it repeats, the output of another node has begun."""
+        self.rest = re.compile(rest)
+        """Text that can only continue the line before it."""
 
 
 _FORMS = (
@@ -93,16 +115,19 @@ _FORMS = (
         r"|\S+\s+\((?:ocf|stonith|systemd|lsb|service):\S+\):|\S+_\d+ on \S+ '"
         r"|\S+ (?:\S+-interval )?\w+ on \S+ (?:returned '|could not be executed))",
         body=r"[*+] |\*\*\*|\d+ (?i:nodes?|resources?) |Last (?:updated|change)|Version: |[\w ()]+: \[ |=+$|WARNINGS:"
-        r"|(?:WARNING: )?[Nn]o (?:stonith|(?:in)?active res|resources)|The cluster will not|.*last-rc-change|exitreason"
-        r"|queued=|\S+_\d+ \(node=|\S+: migration-threshold|(?:Daemon|PCSD) Status:|\S+: (?:\w+/\w+abled|Online)$"
+        r"|(?:WARNING: )?[Nn]o (?:stonith|(?:in)?active res|resources)|The cluster will not"
+        r"|\S+_\d+ \(node=|\S+: migration-threshold|(?:Daemon|PCSD) Status:|\S+: (?:\w+/\w+abled|Online)$"
         r"|(?:Inactive [Rr]esources|Fencing History|Tickets|Operations):|(?:Remote|Guest)Node|(?:\w+ )?[Cc]ontainer",
-        once=r"Cluster name:|Cluster Summary:|Status of pacemakerd:|(?:\* )?(?:Stack|Current DC):|Full [Ll]ist",
+        once=r"Cluster name:|Cluster Summary:|Status of pacemakerd:|(?:\* )?(?:Stack|Current DC):|Full [Ll]ist"
+        r"|Node List:|Active [Rr]esources:",
+        rest=r".*last-rc-change|exitreason|queued=|status=",
     ),
     _Form(
         PartKind.PACEMAKER_XML,
         start=r"(?:<\?xml[^>]*>)?<(?:crm_mon|pacemaker-result)\b",
-        body=r"<|[\w-]+=\"",
+        body=r"<",
         once=r"<crm_mon|<pacemaker-result",
+        rest=r".*(?:\"|>$)",
     ),
     _Form(
         PartKind.UNIT,
@@ -112,8 +137,9 @@ _FORMS = (
     ),
     _Form(
         PartKind.CIB_TEXT,
-        start=r"primitive \S+ \S+(?: \\$|$| params | op )|Resource: \S+ \(class=",
-        body=r"(?:op|params|meta|group|clone|ms|location|colocation|order|property|\w+_defaults) |[\w :-]+=\S",
+        start=r"primitive \S+ \S+(?: \\$|$| params | op )|Resource: \S+ \(class=|Location Constraints:",
+        body=r"(?:op|params|meta|group|clone|ms|location|colocation|order|property|\w+_defaults) |[\w :-]+=\S"
+        r"|[Rr]esource[: ]|\w+ Constraints:|.*\(id: ?\S+\)$",
         once=r"(?!)",
     ),
     _Form(PartKind.CONF, start=_SECTION, body=r"\w+\s*\{|\}|[a-z]\w*\s*:|#", once=r"totem|nodelist"),
@@ -125,12 +151,13 @@ def split_parts(source: str, data: bytes) -> tuple[list[TextPart], bytes]:
     """Return the parts of a text, and the text with empty lines in their place."""
     cleaned = without_decoration(data)
     untimed = b"".join(_UNTIMED_LINE.findall(b"\n" + cleaned))
-    if not any(marker in untimed for marker in _MARKERS):
+    if not any(marker in untimed for marker in _MARKERS) and STATUS_MARKER not in cleaned:
         return [], data
-    lines = cleaned.splitlines(keepends=True)
-    texts = [_QUOTING.sub("", decode_line(line)).rstrip() for line in lines]
-    plain = [text[:MAX_LINE].strip() for text in texts]
+    lines = restored_lines(cleaned)
+    plain = [line.text[:MAX_LINE].strip() for line in lines]
     parts = []
+    remaining = Counter(line.numbers.start for line, text in zip(lines, plain, strict=True) if text)
+    physical = cleaned.splitlines(keepends=True)
     start = 0
     while start < len(lines):
         form = _form_starting(plain[start])
@@ -138,12 +165,27 @@ def split_parts(source: str, data: bytes) -> tuple[list[TextPart], bytes]:
             start += 1
             continue
         own = _own_lines(form, plain, start)
-        end = own[-1] + 1
-        parts.append(TextPart(form.kind, source, tuple(texts[start:end])))
-        for number in (*own, *(number for number in range(start, end) if not plain[number])):
-            lines[number] = b"\n"
+        continuing = _continuing_lines(form, lines, plain, own)
+        end = max((*own, *continuing)) + 1
+        texts = joined(lines[start:end], {index - start for index in continuing}, _STATUS_WORDS)
+        parts.append(TextPart(form.kind, source, tuple(texts), lines[start].numbers.start))
+        for index in (*own, *continuing, *(index for index in range(start, end) if not plain[index])):
+            numbers = lines[index].numbers
+            remaining[numbers.start] -= bool(plain[index])
+            if not remaining[numbers.start]:  # one line of a web page can also hold a log
+                physical[numbers.start : numbers.stop] = [b"\n"] * len(numbers)
         start = end
-    return parts, b"".join(lines) if parts else data
+    return parts, b"".join(physical) if parts else data
+
+
+def find_conf(data: bytes, *, is_whole: bool = True) -> bytes | None:
+    """Return the first corosync.conf in a text. Without `is_whole`, its nodelist is enough."""
+    position = data.find(b"totem {" if is_whole else b"nodelist {")
+    if position < 0:
+        return None
+    parts, _ = split_parts("", data[max(0, position - _CONF_REACH) : position + 4 * _CONF_REACH])
+    confs = (part for part in parts if part.is_whole_conf or (not is_whole and part.kind is PartKind.CONF))
+    return next((part.text.encode() for part in confs), None)
 
 
 def _form_starting(line: str) -> _Form | None:
@@ -156,22 +198,58 @@ def _own_lines(form: _Form, lines: Sequence[str], start: int) -> list[int]:
     """Return the numbers of the lines of a part. A few other lines, such as wrapped ones, may be among them."""
     own: list[int] = []
     seen = set()
-    interruption = depth = 0
+    interruption = wraps = depth = 0
     for number in range(start, len(lines)):
         line = lines[number]
         if not line or (form.kind is PartKind.CONF and line.startswith("#")):
             continue
         once = form.once.match(line)
-        is_other = _PROMPT.match(line) or _form_starting(line) not in (None, form) or split_message(line).stamp
-        if own and (is_other or (once and once[0] in seen) or interruption > _MAX_INTERRUPTION):
+        is_remark = _REMARK.fullmatch(line) and not form.body.match(line)
+        is_interrupted = is_remark or interruption > _MAX_INTERRUPTION or wraps > _MAX_WRAPS
+        if own and (_begins_other_text(form, line) or (once and once[0] in seen) or is_interrupted):
+            break
+        if own and lines[own[-1]].startswith(_XML_ENDS):
             break
         if form.kind is PartKind.CONF and depth <= 0 and not line.endswith(("{", "}")) and own:
             break
         depth += line.count("{") - line.count("}")
         if once:
             seen.add(once[0])
-        interruption += 1
         if form.body.match(line):
             own.append(number)
-            interruption = 0
+            interruption = wraps = 0
+        elif len(lines[number - 1]) >= _LONG_LINE:
+            wraps += 1
+        else:
+            interruption += 1
     return own
+
+
+def _begins_other_text(form: _Form, line: str) -> bool:
+    return bool(_PROMPT.match(line) or _form_starting(line) not in (None, form) or split_message(line).stamp)
+
+
+def _continuing_lines(form: _Form, lines: Sequence[OutputLine], plain: Sequence[str], own: Sequence[int]) -> set[int]:
+    """Return the numbers of the lines that are the rest of a wrapped line of the part."""
+    firsts = [*own, *(number for number in range(own[0], own[-1]) if plain[number].startswith("#"))]
+    widths = greatest_widths(lines[number] for number in firsts)
+    if form.kind is PartKind.CONF:
+        firsts = firsts[len(own) :]  # any other bare word is an error in the file
+    continuing = set()
+    for first in firsts:
+        for number in range(first + 1, min(first + 1 + _MAX_WRAPS, len(lines))):
+            text = plain[number]
+            if not text or is_filler(text) or form.body.match(text) or _begins_other_text(form, text):
+                break
+            is_sentence = number > own[-1] and _is_sentence(text)
+            is_wrapped = not is_sentence and may_continue(lines[number - 1], lines[number], widths)
+            if not is_wrapped and not form.rest.match(text):
+                break
+            continuing.add(number)
+    return continuing
+
+
+def _is_sentence(text: str) -> bool:
+    """True for what is more likely a remark or a message after an output than the rest of its last line."""
+    first = text.split()[0]
+    return bool(split_message(text).program) or first.endswith(":") or (first.istitle() and first not in _STATUS_WORDS)

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from corotui.classes import dataclass
 from corotui.stack.logs.conditions import seconds_between
+from corotui.stack.logs.formats import find_stamp
 from corotui.stack.logs.model import LogEvent
 from corotui.stack.messages.dictionary import ExplainedMessage, Message
 from corotui.stack.messages.explain import message_for
@@ -30,6 +31,7 @@ SEQUENCE_KEYS = frozenset(
         *(*_NORMAL_BEFORE, *_NORMAL_BEFORE.values(), *_AFTER_SYNCHRONIZATION, *_EXITS, _NO_LINKS),
         *("link-down", "link-configuring", "link-configured", "reload-requested"),
         *("membership", "leave-unheard", "members-list", "shut-down-by-sysadmin", *_QUORUM_LOSSES),
+        "processor-failed",
     }
 )
 """The dictionary keys of the messages that `SequenceJudge` must see in order."""
@@ -58,6 +60,10 @@ class _Host:
     """The nodes that the last membership lost, if there were several."""
     repeats: deque[str] = field(default_factory=lambda: deque(maxlen=_MANY_REPEATS))
     """The last lines about a membership that no node has joined or left."""
+    has_lost_token: bool = False
+    untimed_loss: Occurrence | None = None
+    """The last membership after a lost token in lines without a time, in which no incident can be found."""
+    has_rejoined: bool = False
     formed: Occurrence | None = None
     """The last membership, unless synchronization has completed since."""
     waiting: dict[str, list[Occurrence]] = field(default_factory=dict)
@@ -103,6 +109,7 @@ class SequenceJudge:
             yield occurrence._replace(explanation=ExplainedMessage(message_for("log node-isolated"), title))
         if key == "membership":
             yield from _repetition(host, occurrence)
+            _note_untimed_loss(host, occurrence)
         _update(host, key, occurrence)
         yield occurrence
 
@@ -111,7 +118,11 @@ class SequenceJudge:
         for host in self._hosts.values():
             for waiting in host.waiting.values():
                 yield from waiting
-            if host.formed and _log_continues(host.formed.line, last_line):
+            if host.untimed_loss and host.untimed_loss.event:
+                lost = ", ".join(map(str, host.untimed_loss.event.left))
+                title = f"Node {lost} was lost{' and rejoined' if host.has_rejoined else ''}."
+                yield host.untimed_loss._replace(explanation=ExplainedMessage(message_for("log member-lost"), title))
+            elif host.formed and _log_continues(host.formed.line, last_line):
                 title = "Synchronization did not complete after the last membership change."
                 yield host.formed._replace(explanation=ExplainedMessage(message_for("ring unsynchronised"), title))
 
@@ -134,6 +145,17 @@ def _repetition(host: _Host, occurrence: Occurrence) -> Iterator[Occurrence]:
         yield occurrence._replace(explanation=ExplainedMessage(message_for("log membership-repeats"), title))
 
 
+def _note_untimed_loss(host: _Host, occurrence: Occurrence) -> None:
+    event = occurrence.event
+    if event is None:
+        return
+    if event.left and host.has_lost_token and find_stamp(occurrence.line) is None:
+        host.untimed_loss = occurrence
+    if host.untimed_loss and host.untimed_loss.event and (event.left or event.joined):
+        host.has_rejoined = set(host.untimed_loss.event.left) <= set(event.joined)
+    host.has_lost_token = False
+
+
 def _update(host: _Host, key: str, occurrence: Occurrence) -> None:
     match key:
         case "starting-up":
@@ -143,6 +165,8 @@ def _update(host: _Host, key: str, occurrence: Occurrence) -> None:
             host.is_configuring = True
         case "link-down":
             host.is_configuring = False
+        case "processor-failed":
+            host.has_lost_token = True
         case "quorum-kept":
             host.is_starting = False
         case "shut-down-by-sysadmin":

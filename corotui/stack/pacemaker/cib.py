@@ -30,6 +30,8 @@ class FenceDevice:
     """The pcmk_* options of the device, and the agent's own delay and timeout."""
     unfences: bool = False
     """True if the device must readmit a node before the node runs resources (provides=unfencing)."""
+    plug: str = ""
+    """The machine or outlet that the device resets whatever its target is, or "" if that follows from the target."""
 
     @property
     def is_watchdog(self) -> bool:

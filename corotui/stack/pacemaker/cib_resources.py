@@ -173,6 +173,7 @@ def as_fence_device(primitive: Primitive) -> FenceDevice:
         is_disabled=primitive.config.meta_value("target-role") == "stopped",
         options=options,
         unfences="unfencing" in (primitive.config.meta_value("provides"), parameters.get("provides")),
+        plug=parameters.get("plug") or parameters.get("port", ""),
     )
 
 

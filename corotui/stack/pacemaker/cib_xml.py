@@ -12,6 +12,7 @@ from functools import cached_property
 from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import parse_int
 from corotui.patterns import regex
@@ -39,7 +40,6 @@ from corotui.stack.pacemaker.cib_resources import (
     read_primitives,
     split_names,
 )
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
 from corotui.stack.pacemaker.cib_sets import PairSets
 from corotui.stack.pacemaker.values import (
     PROMOTION_SCORE,

@@ -19,6 +19,9 @@ from corotui.cluster.limits import bounded_conf
 from corotui.errors import FileError
 from corotui.patterns import regex
 from corotui.stack.logs.limits import InputLimitError
+from corotui.stack.logs.parts import find_conf
+from corotui.stack.logs.restoring import joined, restored_lines
+from corotui.stack.logs.text_input import as_utf8
 from corotui.stack.logs.unpack import (
     DAMAGE,
     ArchivePlace,
@@ -30,18 +33,21 @@ from corotui.stack.logs.unpack import (
 )
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
-from corotui.stack.pacemaker.values import XmlError, read_xml
+from corotui.stack.pacemaker.values import XmlError, is_true, read_xml
 
 _CIB_FILE = regex(r"cib\.xml(\.live)?|cibadmin.*|pcs_cluster_cib.*|ha\.txt")
 _OTHER_FILE = regex(r"(?i).*\.xml|.*cib.*\.(txt|out)")
 """The names under which people save a CIB. In a support archive, such a file may be an old copy."""
 _CONF_FILE = "corosync.conf"
+_SBD_FILE = regex(r"sbd(\.txt|_.*dump)?")
+_SBD_LINE = regex(rb"(?m)^(?:SBD_\w{1,40}=|Timeout \((?:watchdog|msgwait)\)).{0,1000}")
+_MAX_SBD_LINES = 200
+_MAX_RESTORED = 8 << 20  # bytes; nobody pastes a larger CIB into a mail
 _CIB_TAG = regex(rb"<cib(?=\s|>\s*<)|</cib>")
 _CONFIGURATION_TAG = regex(rb"<configuration(?=[\s>])|</configuration>")
 _MAX_DOCUMENTS = 100
 _DAMAGE = {
     re.compile(r"=3D|=\r?$"): "a mail program has encoded it as quoted-printable",
-    re.compile("[\u201c-\u201e]"): "it has typographic quotes",
     re.compile(r'="[^"]*<'): 'a value contains "<", which must be written as &lt;',
 }
 """What a line with an XML error can reveal about its cause."""
@@ -58,6 +64,12 @@ class CibFile:
     cib: CibCopy
     conf: bytes | None = None
     """A corosync.conf from the same input."""
+    sbd: str = ""
+    """The lines of SBD's settings and of its disk header in the same input."""
+    has_older: bool = False
+    """True if the input also has an older CIB."""
+    other_partition: tuple[str, ...] = ()
+    """The online nodes of another CIB that has quorum too, but none of this one's online nodes."""
 
 
 def open_input(path: str) -> BufferedReader:
@@ -76,27 +88,51 @@ def find_cib(inputs: Sequence[str | tuple[str, BufferedReader]]) -> CibFile | No
     """
     best: tuple[tuple[bool, bool, tuple[int, ...]], CibFile] | None = None
     damage = None
-    conf = None
-    for source in inputs:
-        for file in _files(source):
-            data = _read(file)
-            if file.place.path.name == _CONF_FILE:
-                conf = conf or bounded_conf(data)[0]
-                continue
-            try:
-                cib = _extract(file.place.name, data)
-            except FileError as error:
-                if file.place.is_named:
-                    raise
-                damage = damage or error
-                continue
-            if cib is not None:
+    confs: dict[bool, bytes] = {}  # by whether it is a file of its own
+    sbd: list[bytes] = []
+    versions = set()
+    partitions = set()
+    for file in (file for source in inputs for file in _files(source)):
+        data = b"".join(as_utf8([_read(file)])).removeprefix(codecs.BOM_UTF8)
+        is_conf = file.place.path.name == _CONF_FILE
+        if conf := bounded_conf(data)[0] if is_conf else find_conf(data):
+            confs.setdefault(is_conf, conf)
+        sbd = (sbd + _SBD_LINE.findall(data))[:_MAX_SBD_LINES] if b"SBD_" in data or b"(msgwait)" in data else sbd
+        try:
+            for cib in () if is_conf else _extract(file.place.name, data):
                 rank = _is_expected(file.place), bool(cib.history.online), cib.config.version
                 if best is None or rank > best[0]:
                     best = rank, CibFile(file.place.name, cib)
+                if rank[0]:
+                    versions.add(cib.config.version[:2])
+                    partitions.add(_partition(cib))
+        except FileError as error:
+            if file.place.is_named:
+                raise
+            damage = damage or error
     if best is None and damage is not None:
         raise damage
-    return None if best is None else replace(best[1], conf=conf)
+    if best is None:
+        return None
+    own = _partition(best[1].cib)
+    others = sorted(nodes for nodes in partitions if own and nodes and set(own).isdisjoint(nodes))
+    return replace(
+        best[1],
+        conf=confs.get(True) or confs.get(False),
+        sbd=b"\n".join(sbd).decode(errors="replace"),
+        has_older=len(versions) > 1,
+        other_partition=next((nodes for nodes in others if set(nodes) <= _node_names(best[1].cib)), ()),
+    )
+
+
+def _partition(cib: CibCopy) -> tuple[str, ...]:
+    """Return the online cluster nodes if they have quorum."""
+    has_quorum = is_true(cib.root.get("have-quorum", ""))
+    return tuple(sorted(_node_names(cib).intersection(cib.history.online))) if has_quorum else ()
+
+
+def _node_names(cib: CibCopy) -> set[str]:
+    return set(cib.config.node_names.values())
 
 
 def _files(source: str | tuple[str, BufferedReader]) -> Iterator[OpenFile]:
@@ -118,7 +154,7 @@ def _files(source: str | tuple[str, BufferedReader]) -> Iterator[OpenFile]:
 
 
 def _is_wanted(path: PurePosixPath) -> bool:
-    return path.name == _CONF_FILE or bool(_CIB_FILE.fullmatch(path.name) or _OTHER_FILE.fullmatch(path.name))
+    return path.name == _CONF_FILE or any(names.fullmatch(path.name) for names in (_CIB_FILE, _OTHER_FILE, _SBD_FILE))
 
 
 def _is_expected(place: ArchivePlace) -> bool:
@@ -132,7 +168,7 @@ def _read(file: OpenFile) -> bytes:
         while chunk := file.read(_CHUNK):
             data += chunk
             is_first_chunk = len(data) - len(chunk) < _CHUNK <= len(data)
-            if is_first_chunk and not _is_expected(file.place) and b"<crm_config" not in _as_utf8(bytes(data)):
+            if is_first_chunk and not _is_expected(file.place) and b"<crm_config" not in next(as_utf8([bytes(data)])):
                 return b""
             if len(data) > OUTPUT_LIMIT:
                 raise FileError(file.place.name, f"exceeds the limit of {OUTPUT_LIMIT >> 20} MiB for a CIB")
@@ -143,27 +179,54 @@ def _read(file: OpenFile) -> bytes:
     return bytes(data)
 
 
-def _as_utf8(data: bytes) -> bytes:
-    """Convert what Windows tools save: UTF-16, and UTF-8 with a byte order mark."""
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return data.decode("utf-16", "replace").encode()
-    return data.removeprefix(codecs.BOM_UTF8)
+def _extract(name: str, data: bytes) -> Iterator[CibCopy]:
+    """Yield the valid CIBs in a text, such as a ticket. Raises FileError if it has only invalid ones."""
+    text = _without_comments(data.decode("utf-8", "replace").encode())
+    documents = _documents(text)
+    versions = set()
+    may_be_restored = False
+    for _, document in documents:
+        if cib := parse_cib(document):
+            versions.add(cib.config.version)
+            yield cib
+        elif len(text) <= _MAX_RESTORED and not may_be_restored:
+            may_be_restored = _is_malformed(document)
+    if may_be_restored:
+        for cib in filter(None, (parse_cib(document) for _, document in _documents(_restored(text)))):
+            if cib.config.version not in versions:
+                versions.add(cib.config.version)
+                yield cib
+    if documents and not versions:
+        start, document = max(documents, key=lambda item: len(item[1]))
+        raise _invalid_cib(name, document, text.count(b"\n", 0, start))
 
 
-def _extract(name: str, data: bytes) -> CibCopy | None:
-    """Return the first valid CIB in a text, such as a ticket. Raises FileError if it has only invalid ones."""
-    text = _without_comments(_as_utf8(data).decode("utf-8", "replace").encode())
+def _is_malformed(document: bytes) -> bool:
+    """False for a document that exceeds a limit, or is not a CIB."""
+    try:
+        read_xml(document)
+    except XmlError as error:
+        return error.line is not None
+    return False
+
+
+def _documents(text: bytes) -> list[tuple[int, bytes]]:
     documents = list(islice(_elements(_CIB_TAG, text), _MAX_DOCUMENTS))
     if not documents:  # the output of `pcs cluster cib --config`
         sections = islice(_elements(_CONFIGURATION_TAG, text), _MAX_DOCUMENTS)
         documents = [(start, _EMPTY_CIB % section) for start, section in sections if b"<crm_config" in section]
-    for _, document in documents:
-        if cib := parse_cib(document):
-            return cib
-    if not documents:
-        return None
-    start, document = max(documents, key=lambda item: len(item[1]))
-    raise _invalid_cib(name, document, text.count(b"\n", 0, start))
+    return documents
+
+
+def _restored(text: bytes) -> bytes:
+    """Undo the damage of a mail or a terminal. Pacemaker begins each line with a tag."""
+    lines = [line for line in restored_lines(text) if line.text.strip()]
+    continuing = {
+        index
+        for index in range(1, len(lines))
+        if not lines[index - 1].text.rstrip().endswith(">") and not lines[index].text.lstrip().startswith("<")
+    }
+    return "\n".join(joined(lines, continuing)).encode()
 
 
 def _without_comments(text: bytes) -> bytes:

@@ -24,6 +24,7 @@ from corotui.stack.pacemaker.cib_xml import RENAMING_RELEASE, CibCopy
 from corotui.stack.pacemaker.files import CibFile
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT, STATUS
+from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.scenario import Scenario, with_feature_set, with_scenario, with_version
 from corotui.stack.pacemaker.simulation import ON_COPY, Simulation, simulate
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
@@ -94,7 +95,11 @@ async def load_cluster(shell: Shell, file: CibFile) -> OfflineCluster:
     if lowered := with_feature_set(cib, feature_set):
         cib = lowered
         limits.append(f"The CIB is from a newer Pacemaker. Pacemaker {version} on this machine may decide differently.")
-    _check_schema(file, version, schema)
+    if file.has_older:
+        limits.append(f"The input has several CIBs. corotui used the newest, with the epoch {cib.root.get('epoch')}.")
+    if relabeled := _with_known_schema(file, cib, version, schema):
+        cib = relabeled
+        limits.append(f"The CIB has a newer schema. corotui read it as {schema}, which Pacemaker {version} knows.")
     state = await _read_status(shell, file, cib)
     is_assumed = not cib.history.online
     if is_assumed:
@@ -164,7 +169,7 @@ async def with_planned_actions(shell: Shell, cluster: OfflineCluster) -> Offline
     A CIB that was saved during a failure or a transition is returned as it is, because that state is what it shows.
     """
     resources = cluster.state.resources
-    if cluster.is_assumed or cluster.cib.history.pending or any(item.failed_on or item.blocked for item in resources):
+    if cluster.is_assumed or cluster.cib.history.pending or any(_is_faulty(cluster.cib, item) for item in resources):
         return cluster
     try:
         simulation = await simulate(shell, cluster.cib, Scenario())
@@ -187,6 +192,11 @@ async def with_planned_actions(shell: Shell, cluster: OfflineCluster) -> Offline
         limit = f"{limit} {_ASSUMED_AGENTS}"
     state = replace(state, asked=cluster.state.asked)
     return replace(cluster, cib=settled.cib, state=state, limits=(*cluster.limits, limit))
+
+
+def _is_faulty(cib: CibCopy, resource: Resource) -> bool:
+    is_promoted_twice = len(resource.promoted) > max(cib.config.config(resource.name).promoted_max, 1)
+    return bool(resource.failed_on) or resource.blocked or resource.is_active_twice or is_promoted_twice
 
 
 def _describe(actions: Sequence[Action]) -> str:
@@ -256,14 +266,23 @@ async def _tools_version(shell: Shell) -> tuple[str, str, str]:
     return version[1], version[2], schema[1] if schema else ""
 
 
-def _check_schema(file: CibFile, version: str, newest: str) -> None:
-    schema = attribute_of(file.cib.root, "validate-with")
-    if newest and _schema_numbers(schema) > _schema_numbers(newest):
+def _with_known_schema(file: CibFile, cib: CibCopy, version: str, newest: str) -> CibCopy | None:
+    """Return the CIB with the tools' newest schema if its own is newer. The tools still reject what they do not know.
+
+    A minor version of the schema only adds syntax. Raises FileError for a newer major version.
+    """
+    schema = attribute_of(cib.root, "validate-with")
+    if not newest or _schema_numbers(schema) <= _schema_numbers(newest):
+        return None
+    if _schema_numbers(schema)[0] > _schema_numbers(newest)[0]:
         raise FileError(
             file.name,
             f"the CIB has the schema {schema}, but Pacemaker {version} on this machine reads only up to {newest}; run "
             "corotui on a node, or on a machine with newer tools",
         )
+    root = cib.new_tree()
+    root.set("validate-with", newest)
+    return CibCopy(ET.tostring(root))
 
 
 async def _read_status(shell: Shell, file: CibFile, cib: CibCopy) -> Pacemaker:

@@ -8,14 +8,15 @@ from io import BytesIO
 from pathlib import PurePosixPath
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
+from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import parse_int
 from corotui.patterns import regex
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.limits import InputLimitError
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, WalkItem
-from corotui.stack.pacemaker.cib_secrets import remember_secrets
+from corotui.stack.logs.limits import MAX_SAVED_ELEMENTS, InputLimitError
+from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, SymbolicLink, WalkItem
 from corotui.stack.pacemaker.input_diff import date_of
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
 from corotui.stack.pacemaker.values import parse_xml
@@ -51,25 +52,58 @@ async def inputs_on_node(shell: Shell, path: str) -> list[ET.Element]:
     line = command("cat", "--", path)
     result = await shell.run(line, privileged=True, timeout=15, limit=OUTPUT_LIMIT, purpose=Purpose.SECRET)
     items = FileWalk(lambda _: False).stream(BytesIO(result.stdout), ArchivePlace(path, PurePosixPath(path), 0.0))
-    return [root for _, root in _parsed(items, {input_name(path)})]
+    return [root for _, root in _parsed(items, {input_name(path)}, _Budget()) if root is not None]
 
 
 def inputs_in_files(paths: Sequence[str], names: Collection[str]) -> dict[str, list[ET.Element]]:
-    """Return the inputs with these names in files, directories and archives. Each node can have one of each name."""
+    """Return the inputs with these names in files, directories and archives. Each node can have one of each name.
+
+    The list is empty for a name whose files are damaged, or exceed the limit for all inputs together.
+    """
     walk = FileWalk(lambda path: input_name(path.name) in names or not _ARCHIVE_SUFFIXES.isdisjoint(path.suffixes))
     found: dict[str, list[ET.Element]] = {}
+    budget = _Budget()
     for path in paths:
-        for name, root in _parsed(walk.path(path), names):
-            found.setdefault(name, []).append(root)
+        for name, root in _parsed(walk.path(path), names, budget):
+            found.setdefault(name, []).extend(() if root is None else (root,))
     return found
 
 
-def _parsed(items: Iterable[WalkItem], names: Collection[str]) -> Iterator[tuple[str, ET.Element]]:
+@dataclass(slots=True)
+class _Budget:
+    """What may still be kept of all inputs together."""
+
+    elements: int = MAX_SAVED_ELEMENTS
+    attributes: int = 4 * MAX_SAVED_ELEMENTS
+    size: int = 2 * OUTPUT_LIMIT
+
+    def allows(self, data: bytes) -> bool:
+        self.elements -= data.count(b"<") - data.count(b"</")
+        self.attributes -= data.count(b"=")
+        self.size -= len(data)
+        return not self.is_spent
+
+    @property
+    def is_spent(self) -> bool:
+        return min(self.elements, self.attributes, self.size) < 0
+
+
+def _parsed(
+    items: Iterable[WalkItem], names: Collection[str], budget: _Budget
+) -> Iterator[tuple[str, ET.Element | None]]:
     with suppress(InputLimitError, *DAMAGE):
         for item in items:
             name = input_name(item.place.path.name)
-            if isinstance(item, OpenFile) and name in names:
-                data = item.read(OUTPUT_LIMIT)
-                remember_secrets(data.decode(errors="replace"))
-                if (root := parse_xml(data)) is not None:
-                    yield name, root
+            if name in names and not isinstance(item, SymbolicLink):
+                yield name, _root(item, budget) if isinstance(item, OpenFile) and not budget.is_spent else None
+
+
+def _root(file: OpenFile, budget: _Budget) -> ET.Element | None:
+    try:
+        data = file.read(OUTPUT_LIMIT)
+    except DAMAGE:
+        return None
+    if not budget.allows(data):
+        return None
+    remember_secrets(data.decode(errors="replace"))
+    return parse_xml(data)

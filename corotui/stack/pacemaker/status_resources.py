@@ -45,13 +45,13 @@ History = dict[str, list[HistoryOperation]]
 def read_history(root: ET.Element, now: float) -> History:
     """Return the operation history of the XML that `crm_mon` printed at `now`."""
     last_update = root.find("summary/last_update")
-    node_time = None if last_update is None else _time(last_update.get("time", ""))
+    node_time = None if last_update is None else parse_time(last_update.get("time", ""))
     history: History = {}
     for node in root.iterfind("node_history/node"):
         for resource in node.iterfind("resource_history"):
             operations = history.setdefault(resource_id(attribute_of(resource, "id")), [])
             for element in resource.iterfind("operation_history"):
-                at = _time(element.get("last-rc-change", ""))
+                at = parse_time(element.get("last-rc-change", ""))
                 duration = re.fullmatch(r"(\d{1,9})ms", element.get("exec-time", ""), re.ASCII)
                 operation = HistoryOperation(
                     attribute_of(node, "name"),
@@ -68,7 +68,7 @@ def read_history(root: ET.Element, now: float) -> History:
 
 
 @lru_cache(maxsize=4096)
-def _time(text: str) -> float | None:
+def parse_time(text: str) -> float | None:
     """Parse a Pacemaker timestamp from a node: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
     for form in ("%a %b %d %H:%M:%S %Y", "%Y-%m-%d %H:%M:%SZ"):
         with suppress(ValueError, OverflowError):

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from corotui.classes import dataclass
+from corotui.cluster.cib_secrets import STORED_ELSEWHERE
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import parse_int
 from corotui.patterns import regex
-from corotui.stack.pacemaker.cib_secrets import STORED_ELSEWHERE
 from corotui.stack.pacemaker.values import is_true, parse_seconds
 from corotui.stack.power.devices import DeviceSettings
 from corotui.stack.power.metadata import AgentMetadata

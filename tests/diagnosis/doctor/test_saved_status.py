@@ -31,7 +31,8 @@ def findings(text: str) -> list:
     ],
 )
 def test_failed_action_of_each_release_is_read(line: str, task: str, reason: str) -> None:
-    status = read_status(line.splitlines())
+    (part,) = split_parts("text", f"Failed Actions:\n{line}".encode())[0]
+    status = read_status(part)
     assert status is not None
     (failure,) = status.state.failures
     assert (failure.resource, failure.node, failure.task) == ("my_db", "b", task)

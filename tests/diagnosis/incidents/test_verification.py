@@ -159,7 +159,7 @@ def test_advice_against_a_failback_has_the_score_to_overcome(
     ("old", "new", "date", "result"),
     [
         (cib(), cib(BAN), NOW + 3600, "input-missing"),
-        ("damaged", cib(BAN), NOW, "input-missing"),
+        ("damaged", cib(BAN), NOW, "input-unreadable"),
         (cib(), cib(), NOW, "different"),
         (cib(), cib("<invalid/>"), NOW, "failed"),
         (cib(BAN), cib(BAN, a={"load": 3}), NOW, "unexplained"),

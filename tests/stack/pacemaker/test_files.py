@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import codecs
+import random
 import re
 from pathlib import Path
+from xml.etree import ElementTree as ET
 
 import pytest
 from hypothesis import given
@@ -19,6 +21,7 @@ from corotui.stack.pacemaker.offline import load_cluster
 from tests.support.archives import archive
 from tests.support.cibs import cib, edited, pairs, primitive, without
 from tests.support.command_line import CommandLine, run
+from tests.support.damaged_status import REVERSIBLE
 from tests.support.fake_shell import FakeShell, Reply
 
 __all__ = ["run"]
@@ -86,13 +89,26 @@ def test_cib_with_any_name_is_found_in_an_archive_unless_it_has_the_usual_file(t
     assert find_cib([str(path)]).name == f"{path}:cib.xml"
 
 
-@pytest.mark.parametrize("damaged", ['id="<hidden>"', "id=\u201cdb\u201d", 'id=3D"db"', 'i d="db"'])
+@pytest.mark.parametrize("damaged", ['id="<hidden>"', 'id=3D"db"', 'i d="db"'])
 def test_error_for_a_damaged_cib_has_the_line_of_the_file(tmp_path: Path, damaged: str) -> None:
     path = tmp_path / "mail.txt"
     path.write_text("Hello,\n<!-- two\nlines -->" + CIB.replace('id="db"', f"\n{damaged}"))
     with pytest.raises(FileError) as caught:
         find_cib([str(path)])
     assert caught.value.line == 4
+
+
+@pytest.mark.parametrize(
+    "damages", [["wrapped", "quoted"], ["folded"], ["quoted-printable"], ["timestamps", "wrapped"], ["pdsh", "crlf"]]
+)
+def test_cib_from_a_mail_or_a_terminal_is_restored(tmp_path: Path, damages: list[str]) -> None:
+    root = ET.fromstring(CIB)
+    ET.indent(root)
+    text = ET.tostring(root, encoding="unicode").replace('id="db"', "id=\u201cdb\u201d")
+    for name in damages:
+        text = REVERSIBLE[name](text, random.Random(1))
+    (tmp_path / "mail.txt").write_text(text)
+    assert find_cib([str(tmp_path / "mail.txt")]).cib.config == CibCopy(CIB.encode()).config
 
 
 @pytest.mark.parametrize(("start", "end", "count"), [("<a>", "</a>", 100), ("<a/>", "", 1_000_000)])

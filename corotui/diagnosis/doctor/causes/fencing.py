@@ -199,6 +199,8 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
     for gap, nodes in gaps.items():
         manual = "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
+        if view.coverage(nodes[0]).gap is CoverageGap.BANNED:
+            manual = "Remove those constraints or their cause. `crm_mon -1 -L` lists them."
         yield Finding(
             Severity.WARNING,
             "fence-device-down" if all_disabled else "node-unfenceable",

@@ -16,12 +16,12 @@ from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_e
 from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.diagnosis.doctor.surplus_nodes import surplus_members
 from corotui.monitor.resources import STOPPED, UNCLEAN, pacemaker_findings
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
+from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 _RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
 """The prefixes of the codes for which the CIB gives better findings than the status alone."""
@@ -123,6 +123,7 @@ def explained(
     findings = [_with_dead_resources(view, finding) for finding in findings]
     shutdowns = list(blocked_shutdowns(view))
     protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
+    protection.sort(key=lambda finding: finding.code != "node-unhealthy")  # it also bans the fence devices
     if outages and lacks_fence_device(view):
         protection = [finding for finding in protection if finding.code != "node-unfenceable"]
     if any(finding.code == UNCLEAN for finding in findings) or not is_quorate:

@@ -303,9 +303,12 @@ def health_obstacles(view: PacemakerView, node: str) -> Iterator[Obstacle]:
     scores = {"red": "-INFINITY", "yellow": "-INFINITY" if strategy == "only-green" else "0"}
     if strategy == "progressive":
         scores = {color: options.get(f"node-health-{color}", score) for color, score in scores.items()}
-    elif strategy not in ("migrate-on-red", "only-green"):
+    elif strategy not in ("migrate-on-red", "only-green", "custom"):
         return
+    in_rules = {name for location in view.cib.locations for name in location.attributes}
     for name, value in view.cib.attributes.get(node, {}).items():
+        if strategy == "custom" and name not in in_rules:
+            continue
         if name.startswith("#health") and parse_score(scores.get(value.lower()) or value) <= -INFINITY:
             yield Obstacle(ObstacleKind.HEALTH, node, name, value)
 

@@ -7,20 +7,7 @@ from ipaddress import ip_address
 
 from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import ConfNode, conf_nodes, parse
-from corotui.diagnosis.doctor.archives import ArchivedNode
 from corotui.stack.pacemaker.status import Pacemaker
-
-
-def surplus_in_archives(nodes: Sequence[ArchivedNode]) -> dict[str, str]:
-    """Return the surplus nodes in the output of crm_mon, each with the node whose output lists it."""
-    confs = [node.conf for node in nodes if node.conf is not None]
-    found: dict[str, str] = {}
-    for node in nodes:
-        if node.status is None:
-            continue
-        for name in surplus_members(node.status.state, confs):
-            found.setdefault(name, node.name)
-    return found
 
 
 def surplus_members(state: Pacemaker, confs: Sequence[bytes]) -> list[str]:

@@ -13,6 +13,8 @@ from corotui.patterns import regex
 
 _ELEMENT = regex(r"<(nvpair|node|primitive|template|group|clone|master|bundle)\s([^<]*)")
 _ATTRIBUTE = regex(r"""\b(name|value|id|uname|type)=(?:"([^"]*)"|'([^']*)')""")
+_TEXT_PAIR = regex(r"""(?<![\w-])([\w-]{1,100})=(?:"([^"\n]*)"|(\S+))""")
+_TEXT_NAME = regex(r"(?:primitive|Resource:|pcmk_host_list=) ?(\S+)")
 _NAMING_PARAMETERS = ("cluster-name", "remote-node", "pcmk_host_list")
 _REFERENCE = regex(r"(?i)file|path|dir|script|command|cmd|name|user|id|type|method|mode|url|timeout|encryption")
 """Matches the last word of a name whose value only describes a secret, such as password_file."""
@@ -30,6 +32,13 @@ def remember_secrets(xml: str) -> None:
     A password is the value of a parameter with a secret name, or a part of a value such as a connection string.
     """
     KNOWN_SECRETS.add(*_passwords_and_names(xml))
+
+
+def remember_secrets_in_text(text: str) -> None:
+    """Do the same for the output of `pcs config` or `crm configure show`."""
+    pairs = [(name, quoted or bare) for name, quoted, bare in _TEXT_PAIR.findall(text)]
+    passwords = [found for name, value in pairs if value != STORED_ELSEWHERE for found in _passwords_in(name, value)]
+    KNOWN_SECRETS.add(passwords, _TEXT_NAME.findall(text))
 
 
 @lru_cache(maxsize=1)  # monitoring and simulations read the same configuration many times
