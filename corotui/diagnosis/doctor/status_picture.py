@@ -150,8 +150,6 @@ def _gaps(status: SavedStatus) -> Iterator[str]:
             f"The status may be incomplete: it lists {instances.listed} of {instances.configured} resource instances. "
             "The others are stopped, cut off, or parts of a cloned group, bundle or guest. `crm_mon -1 -r -R` has all."
         )
-    elif not instances.is_whole:
-        yield f"The status lists more than the {instances.configured} configured instances, so one may run twice."
 
 
 def _unclear_resources(status: SavedStatus) -> Iterator[str]:
@@ -160,6 +158,9 @@ def _unclear_resources(status: SavedStatus) -> Iterator[str]:
     names += dict.fromkeys(status.state.pending_fencing)
     if names:
         yield f"The status does not show whether the state of {format_list(names, most=4)} is intended."
+    configured = status.instances.configured
+    if configured is not None and status.instances.listed > configured:
+        yield f"The status lists more than the {configured} configured instances, so one may run twice."
     if status.notices:
         yield "corotui cannot judge the warnings in the status."
 

@@ -103,8 +103,7 @@ class ErrorCollector:
     @property
     def is_excerpt(self) -> bool:
         """True if the whole input is so short that a person has probably selected the lines."""
-        self._search_pending()
-        return self._position <= MAX_EXCERPT
+        return self._position + sum(block.count(b"\n") for _, block in self._pending) <= MAX_EXCERPT
 
     def lines(self) -> Iterator[ErrorLine]:
         """Yield the lines that were kept, in no particular order."""

@@ -110,6 +110,11 @@ async def test_later_status_decides_and_the_older_one_is_mentioned(tmp_path: Pat
     assert errors(broken) == {"resource-stopped": True}
 
 
+async def test_whole_status_does_not_explain_a_surplus_instance_in_another(tmp_path: Path) -> None:
+    surplus = status(more="  * web\t(ocf:heartbeat:nginx):\t Started birch")
+    assert not (await diagnose(tmp_path, status(), surplus)).is_complete
+
+
 async def test_status_of_another_cluster_replaces_nothing(tmp_path: Path) -> None:
     statuses = f"Cluster name: prod\n{status(ip='Stopped')}", f"Cluster name: test\n{status(at='10:30:00')}"
     assert "resource-stopped" in errors(await diagnose(tmp_path, *statuses))
@@ -227,7 +232,7 @@ def tools(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.nodes
-@pytest.mark.parametrize(("tools", "first"), zip(RELEASES, range(4), strict=True), indirect=["tools"])
+@pytest.mark.parametrize(("tools", "first"), list(zip(RELEASES, range(4), strict=True)), indirect=["tools"])
 async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: Tools, first: int) -> None:
     counts: Counter[str] = Counter()
     for seed in range(first, len(FAULTS), len(RELEASES)):
