@@ -43,6 +43,7 @@ class ServiceWatch:
         self._pacemaker: Pacemaker | None = None
         self._cib: CibCopy | None = None
         self._scheduler: SchedulerOutput | None = None
+        self._is_scheduler_outdated = False
         self._ha: HaStatus | None = None
         self._answers: Answers = {}
         self._operations: dict[RunningOperation, float | None] = {}  # with the time at which each began
@@ -119,8 +120,9 @@ class ServiceWatch:
             await _end(search)
 
     async def _find_blocked(self) -> None:
-        if self._scheduler is None:
+        if self._scheduler is None or self._is_scheduler_outdated:
             self._scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
+            self._is_scheduler_outdated = False
             self._on_update()
 
     async def _refresh(self, started: PacemakerQueries | None = None) -> None:
@@ -155,10 +157,11 @@ class ServiceWatch:
         began = time.monotonic()
         pacemaker, cib = await query_pacemaker_and_cib(ring, self._shell, Purpose.POLL, started=started)
         self._ha = await query_ha(ring, self._shell, Purpose.POLL)
-        # During a fencing, the agents keep updating attributes, and the prediction would keep disappearing.
-        has_changed = cib is None or self._cib is None or cib.config.version != self._cib.config.version
-        if has_changed and not (_is_fencing(self._pacemaker) and _is_fencing(pacemaker)):
-            self._scheduler = None
+        if cib is None or self._cib is None or cib.config.version != self._cib.config.version:
+            self._is_scheduler_outdated = True
+            # During a fencing, the agents keep updating attributes, and the prediction would keep disappearing.
+            if not (_is_fencing(self._pacemaker) and _is_fencing(pacemaker)):
+                self._scheduler = None
         self._time_operations(pacemaker, cib)
         self._pacemaker = pacemaker
         self._cib = cib

@@ -12,8 +12,10 @@ import pytest
 from corotui.errors import WorkError
 from corotui.monitor import service_watch
 from corotui.monitor.service_watch import ServiceWatch
+from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from tests.support import console_states
+from tests.support import console_states, overviews
 
 RING = console_states.ring().ring
 
@@ -65,3 +67,26 @@ async def test_query_of_a_node_that_has_died_moves_to_a_node_that_signals(monkey
         await until(lambda: "node2" in queried)
         watch.signal("node3")
         await until(lambda: watch.added_to(RING).pacemaker.asked == "node3")
+
+
+async def test_prediction_during_a_fencing_stays_until_that_for_the_changed_cib_replaces_it(monkeypatch) -> None:
+    updates = [1]
+    answers: asyncio.Queue[SchedulerOutput] = asyncio.Queue()
+
+    async def query(*_, started):
+        text = f'<cib admin_epoch="0" epoch="1" num_updates="{updates[0]}"><configuration/><status/></cib>'
+        return overviews.fencing().ring.pacemaker, CibCopy(text.encode())
+
+    async with watching(monkeypatch, set()) as (watch, _):
+        monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
+        monkeypatch.setattr(service_watch, "query_blocked", lambda *_: answers.get())
+        first, second = SchedulerOutput(errors=("first",)), SchedulerOutput(errors=("second",))
+        answers.put_nowait(first)
+        watch.signal("node1")
+        await until(lambda: watch.added_to(RING).scheduler is first)
+        updates[0] = 2
+        watch.signal("node1")
+        await until(lambda: watch.added_to(RING).cib.version == (0, 1, 2))
+        assert watch.added_to(RING).scheduler is first
+        answers.put_nowait(second)
+        await until(lambda: watch.added_to(RING).scheduler is second)

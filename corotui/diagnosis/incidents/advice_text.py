@@ -120,7 +120,7 @@ _UNKNOWNS = {
         "Without corosync's log of {node} for this time, a network failure looks the same as a crash or a freeze."
     ),
     UnknownKind.WHY_SBD_MESSAGE: "The reason for the message in the SBD slot of {node} is in the sender's log.",
-    UnknownKind.WHY_PAUSED: ("No line in the log of {node} shows what paused corosync."),
+    UnknownKind.WHY_PAUSED: "No line in the log of {node} shows what paused corosync.",
     UnknownKind.WHERE_PACKETS_LOST: (
         "corotui searched for failed interfaces and for network commands that were run with sudo. "
         "It cannot tell whether a cable, switch, firewall or load dropped packets."
