@@ -55,7 +55,9 @@ _NOUNS = {
 
 
 def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
-    """Return a clause such as "web is down". With `counts`, names are replaced by their number."""
+    """Return a clause such as "web is down". With `counts`, it is shorter, and has the number of names."""
+    if counts and trouble.kind is HealthKind.UNSTABLE:
+        return "unstable"
     if not trouble.names:
         return _SENTENCES.get(trouble.kind, trouble.text)
     if trouble.condition is None:
