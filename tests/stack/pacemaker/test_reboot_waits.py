@@ -16,12 +16,12 @@ from corotui.changes.reboot.run import RebootRun
 from corotui.engine import step_effect
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
 from corotui.engine.cycle.run import SurpriseError
-from corotui.engine.observe import deadline
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.sample import Sample
 from corotui.engine.step_effect import Outlook
 from corotui.errors import WorkError
+from corotui.stack.pacemaker import awaited
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from tests.support.cibs import NODES, Tools, ban, cib, edited, prefer, primitive
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context, reboot_run
@@ -63,12 +63,12 @@ async def test_operation_that_outlasts_its_timeout_ends_the_standby(
     tools: Tools, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(drain, "IDLE_LIMIT", 0.1)
-    monkeypatch.setattr(deadline, "operation_timeout", lambda *_: 1.0)
+    monkeypatch.setattr(awaited, "operation_timeout", lambda *_: 1.0)
     run = await starting_forever(tools, monkeypatch)
     began = asyncio.get_running_loop().time()
     error = await give_up(run)
     assert asyncio.get_running_loop().time() - began > 1.0
-    assert deadline.AwaitedOperation("start", "node2", "web").text in error.what
+    assert awaited.AwaitedOperation("start", "node2", "web").text in error.what
 
 
 @pytest.mark.parametrize(
