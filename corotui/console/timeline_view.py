@@ -18,7 +18,15 @@ from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.history.past import merged_past
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.model import WEEK, Disturbance, DisturbanceCause, DisturbanceKind, Period, RingPast
+from corotui.monitor.stability.model import (
+    USUAL_TIMEOUT,
+    WEEK,
+    Disturbance,
+    DisturbanceCause,
+    DisturbanceKind,
+    Period,
+    RingPast,
+)
 from corotui.monitor.stability.observation import describe_observation
 from corotui.monitor.stability.text import describe_disturbance
 from corotui.monitor.stability.timeline import Axis, Timeline, make_axis, make_timeline
@@ -27,7 +35,6 @@ SPANS: Final = {"hour": 3600.0, "day": 86400.0, "week": WEEK}
 _RELOAD = 600.0  # seconds; in between, monitoring has all that the history adds
 _MAX_NODES = 3  # whose activity is read for one moment
 _FAILED_ACTION = 30.0  # seconds before a failed action that are examined
-_USUAL_TIMEOUT = 3.0
 _NOTHING = RingPast()
 
 
@@ -127,7 +134,7 @@ class TimelineView:
     def _stall(self, at: float) -> tuple[tuple[str, ...], Period, bool] | None:
         """Return the nodes and the period to examine, and whether a gap in a journal would mean something."""
         names = self._console.state.node_names
-        timeout = self.past.timeout or _USUAL_TIMEOUT
+        timeout = self.past.timeout or USUAL_TIMEOUT
         for item in self._selected(at):
             nodes = tuple(node for node in item.nodes or names if node in names)[:_MAX_NODES]
             if item.kind is DisturbanceKind.PAUSE:

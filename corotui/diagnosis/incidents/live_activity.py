@@ -10,7 +10,7 @@ from corotui.diagnosis.incidents.background import waiting_periods
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, LoggedChangeKind, TriggerKind
 from corotui.monitor.stability.activity import read_activity
-from corotui.monitor.stability.model import Period, RingReading
+from corotui.monitor.stability.model import USUAL_TIMEOUT, Period, RingReading
 from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.kinds import LogKind
@@ -19,7 +19,6 @@ ReadReadings = Callable[[Period], Sequence[RingReading]]
 """Returns what monitoring has kept about a stall."""
 _MAX_NODES = 3
 _MAX_INCIDENTS = 5
-_USUAL_TIMEOUT = 3.0  # seconds; corosync before 3.1 does not log its token timeout
 _WITHOUT_GAP = (TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG)
 _STALLS = (
     *_WITHOUT_GAP,
@@ -71,6 +70,6 @@ def _stalls(index: EventIndex, incident: Incident, readable: Sequence[str]) -> d
     if trigger.kind is TriggerKind.PAUSE and trigger.seconds:
         stalls[trigger.node] = Period(trigger.at, trigger.at + trigger.seconds)
     elif trigger.kind in _STALLS and losses:
-        stall = Period(losses[0].at - (losses[0].seconds or _USUAL_TIMEOUT), losses[0].at)
+        stall = Period(losses[0].at - (losses[0].seconds or USUAL_TIMEOUT), losses[0].at)
         stalls = dict.fromkeys([trigger.node] if trigger.node else readable, stall)
     return {node: stalls[node] for node in [node for node in stalls if node in readable][:_MAX_NODES]}

@@ -75,11 +75,14 @@ def _match(item: Disturbance, others: Sequence[Disturbance], unmatched: set[int]
     return None
 
 
+def _is_open(item: Disturbance) -> bool:
+    return item.seconds is None and item.kind is not DisturbanceKind.TOKEN_LOST
+
+
 def _closed(item: Disturbance, observed: Sequence[Period]) -> Disturbance:
     """If no log shows the end of an absence or a link failure any more, it ended before the logs begin."""
-    is_open = item.seconds is None and item.kind is not DisturbanceKind.TOKEN_LOST
     later = [part.since for part in observed if part.since > item.at]
-    return replace(item, seconds=later[0] - item.at) if is_open and later else item
+    return replace(item, seconds=later[0] - item.at) if _is_open(item) and later else item
 
 
 def merged_past(stored: RingPast, live: RingPast) -> RingPast:
@@ -182,8 +185,7 @@ class PastTables:
         stored = {item: number for number, item in self._disturbances(min(times) - _SAME, float("inf"))}
         for item in merged_disturbances(list(stored), past):
             if stored.pop(item, None) is None:
-                is_open = item.seconds is None and item.kind is not DisturbanceKind.TOKEN_LOST
-                row = (item.at, None if is_open else item.at + (item.seconds or 0.0), to_json_form(item))
+                row = (item.at, None if _is_open(item) else item.at + (item.seconds or 0.0), to_json_form(item))
                 self._database.execute("INSERT INTO disturbance (at, until, value) VALUES (?, ?, ?)", row)
         self._database.executemany("DELETE FROM disturbance WHERE id = ?", [(number,) for number in stored.values()])
 

@@ -13,12 +13,11 @@ from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.monitor.links import link_states, running_timer
 from corotui.monitor.model import LinkEnds, NodeView, Ring
-from corotui.monitor.stability.model import TokenTimers
+from corotui.monitor.stability.model import USUAL_TIMEOUT, TokenTimers
 from corotui.monitor.stability.ring_log import NodeLog
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
-_USUAL_TIMEOUT = 3.0  # seconds; the default since corosync 3.1
 _NEAR = 90.0  # seconds around a loss for which its timeout is assumed
 _AT = attrgetter("at")
 
@@ -83,7 +82,7 @@ class RingLines:
 
     def timeout(self, at: float) -> float:
         """Return the most likely token timeout at a time."""
-        return self.known_timeout(at) or self.setup.timers.timeout or _USUAL_TIMEOUT
+        return self.known_timeout(at) or self.setup.timers.timeout or USUAL_TIMEOUT
 
     def before(self, kind: LogKind, event: LogEvent) -> LogEvent | None:
         """Return the last event of a kind that the same node had logged."""

@@ -13,6 +13,8 @@ from corotui.monitor.json_form import TRANSIENT
 RECENT: Final = 3600.0
 """The seconds for which a disturbance counts for the state of the cluster."""
 WEEK: Final = 7 * 86400.0
+USUAL_TIMEOUT: Final = 3.0
+"""The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
 
 
 class DisturbanceKind(StrEnum):
@@ -188,7 +190,7 @@ class Stability:
     """The seconds by which each node's clock is ahead of this machine's."""
 
     def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
-        """Return the disturbances of these kinds that nobody has requested."""
+        """Return the disturbances of these kinds that were not planned."""
         return [item for item in self.disturbances if item.kind in kinds and not item.is_planned]
 
     @property
@@ -198,7 +200,7 @@ class Stability:
 
     @property
     def waits(self) -> list[Disturbance]:
-        """The lost and late tokens that nobody has requested."""
+        """The lost and late tokens that were not planned."""
         return self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
 
     @property

@@ -42,7 +42,7 @@ _CONF_FILE = "corosync.conf"
 _SBD_FILE = regex(r"sbd(\.txt|_.*dump)?")
 _SBD_LINE = regex(rb"(?m)^(?:SBD_\w{1,40}=|Timeout \((?:watchdog|msgwait)\)).{0,1000}")
 _MAX_SBD_LINES = 200
-_MAX_RESTORED = 8 << 20  # bytes; nobody pastes a larger CIB into a mail
+_MAX_RESTORED = 8 << 20  # bytes; a larger CIB is unlikely to come from a mail
 _CIB_TAG = regex(rb"<cib(?=\s|>\s*<)|</cib>")
 _CONFIGURATION_TAG = regex(rb"<configuration(?=[\s>])|</configuration>")
 _MAX_DOCUMENTS = 100
