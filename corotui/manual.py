@@ -26,6 +26,7 @@ FINDING_PAGES = {
     "incidents": "incident lost-lately",
     "replication": "replica- replication- resource-standby-unfit writes-blocked",
     "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "
+    "hana-hook-missing sap-ers-beside-ascs "
     "failure- fence-race fencing-timeout-short link-latency monitor-fences needs-repair not-started-at-boot "
     "quorum-device-critical quorum-policy review- token-long",
     "stability": "token-margin-thin",
@@ -34,7 +35,9 @@ FINDING_PAGES = {
     "pacemaker-changes": "fencing-unknown shutdown-blocked",
     "actions": "node-maintenance node-standby pacemaker-maintenance",
     "tested": "pacemaker-untested",
-    "pacemaker": "needs-registration node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
+    "distributions": "package-unavailable repository-disabled signed-packages-only",
+    "pacemaker": "address-stays needs-registration "
+    "node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
     "causes": "service-not-listening service-port-closed",
     "quorum-device": "qdevice- qnetd-",
     "proxmox": "managed-by-proxmox pmxcfs- proxmox-",

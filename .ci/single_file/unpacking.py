@@ -28,6 +28,7 @@ def use_unpacked(archive: ZipFile) -> None:
         try:
             sys.path[position] = str(_unpack(archive, folder))
             import_module("_cffi_backend")  # SELinux or fapolicyd may forbid binaries in this directory
+            Path(sys.path[position], "corotui/__init__.py").read_bytes()  # fapolicyd has another rule for scripts
         except OSError as error:
             failures.append(f"  {folder}: {error.strerror or error}")
         except ImportError as error:
@@ -38,6 +39,11 @@ def use_unpacked(archive: ZipFile) -> None:
             return
     megabytes = _space_for(archive.infolist()) // 1_000_000 + 1
     advice = f"Set XDG_CACHE_HOME to a directory of yours that has {megabytes} MB free and may contain programs."
+    if Path("/run/fapolicyd.pid").exists():  # its stock rules deny Python files and libraries that no package has
+        advice = (
+            "fapolicyd is running. To trust the unpacked files, run `fapolicyd-cli --file add DIRECTORY` for the first "
+            "directory, and then `fapolicyd-cli --update`. Or run corotui on another machine, with this node's name."
+        )
     sys.exit("\n".join(["Could not unpack corotui.pyz in any of these directories:", *failures, advice]))
 
 

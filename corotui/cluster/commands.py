@@ -23,6 +23,14 @@ def command(*words: str) -> str:
     return " ".join(quote(word) for word in words)
 
 
+def restore_labels(words: str) -> str:
+    """Return a command that gives files the SELinux labels of their paths, and always succeeds.
+
+    `words` are shell words. Without this, a new file has the label of its directory.
+    """
+    return f"{{ ! command -v restorecon >/dev/null || restorecon -i {words} || :; }}"
+
+
 def operator_command_fault(text: str) -> str:
     """Return why an operator's shell command is not accepted, as a clause such as "must be …", or "" if it is."""
     is_printable = text.replace("\n", "").replace("\t", "").isprintable()

@@ -296,7 +296,8 @@ def pacemaker_problems(state: Pacemaker) -> list[HealthProblem]:
     for service in state.services:
         name = service.name
         if service.state is ServiceState.DOWN:
-            problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"{name} is down"))
+            text = f"the address of {name} is not on its primary" if service.misplaced else f"{name} is down"
+            problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=text))
         elif service.state is ServiceState.UNKNOWN:
             problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"the state of {name} is unknown"))
         elif service.is_working:

@@ -16,6 +16,7 @@ from corotui.stack.pacemaker.status import Failure, Pacemaker
 
 STANDBY_UNFIT = "resource-standby-unfit"
 INSTANCE_MISSING = "resource-instance-missing"
+MISPLACED = "resource-misplaced"
 WRITES_BLOCKED = "writes-blocked"
 _UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
 
@@ -67,6 +68,13 @@ def _finding(state: Pacemaker, resource: Resource, severity: Severity, is_missin
     if resource.is_active_twice:
         what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
         return Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
+    if resource.is_misplaced:
+        what = (
+            f"{resource.name} is running on {format_list(resource.nodes)}, but {service.name} is promoted on "
+            f"{format_list(service.main.serving, most=3)}."
+        )
+        why = "Clients do not reach the primary. Run `corotui doctor` to see the reason."
+        return Finding(Severity.ERROR, MISPLACED, what, place=resource.name, why=why)
     if resource.lacks_promotion:
         return _not_promoted(state, resource, failures)
     if resource.working and resource.is_wanted and len(resource.working) < resource.min_instances:

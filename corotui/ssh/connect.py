@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import os
 import random
 import socket
 from collections.abc import Callable, Sequence
@@ -30,6 +29,7 @@ from corotui.ssh.fanout import SharedAttempts
 from corotui.ssh.login import STAGE_TIMEOUT, LoginClient
 from corotui.ssh.openssh import HostKeys, SshTarget, fingerprint, known_keys, remember_key, resolve_target
 from corotui.ssh.prompts import CachedPrompts, key_command
+from corotui.ssh.proxy_command import proxy_command
 from corotui.ssh.remote import RemoteShell
 
 HANDSHAKE_TRIES = 3
@@ -221,24 +221,27 @@ class Connector:
         sock = None if self.tunnel or self.target.proxy_command else await self._connect_socket()
         clock = asyncio.timeout(STAGE_TIMEOUT)
         login = LoginClient(self.node, self.target, self.prompts, clock, known, self.on_lost)
-        try:
-            async with clock:
-                return await asyncssh.connect(
-                    self.target.host,
-                    self.target.port,
-                    sock=sock,
-                    tunnel=self.tunnel,
-                    client_factory=lambda: login,
-                    # `login` checks the host key. Given known keys, asyncssh would offer only their algorithms.
-                    known_hosts=lambda *_: ((), (), ()),
-                    server_host_key_algs=_host_key_algorithms(known, certificates=certificates),
-                    **_arguments(self.target),
-                )
-        except (asyncssh.Error, OSError, ValueError, TimeoutError) as error:
-            return login, error
-        finally:
-            if sock is not None and not login.has_connection:
-                sock.close()
+        with proxy_command(self.target.proxy_command) as proxy:
+            try:
+                async with clock:
+                    return await asyncssh.connect(
+                        self.target.host,
+                        self.target.port,
+                        sock=sock,
+                        tunnel=self.tunnel,
+                        proxy_command=proxy.words,
+                        client_factory=lambda: login,
+                        # `login` checks the host key. Given known keys, asyncssh would offer only their algorithms.
+                        known_hosts=lambda *_: ((), (), ()),
+                        server_host_key_algs=_host_key_algorithms(known, certificates=certificates),
+                        **_arguments(self.target),
+                    )
+            except (asyncssh.Error, OSError, ValueError, TimeoutError) as error:
+                login.proxy_messages = proxy.messages()
+                return login, error
+            finally:
+                if sock is not None and not login.has_connection:
+                    sock.close()
 
     async def _connect_socket(self) -> socket.socket:
         """Return a TCP connection to the first address that accepts it. Raises NodeUnreachableError."""
@@ -353,8 +356,9 @@ class Connector:
             what = f"the jump host could not connect to {place}: {reason}"
             step = "Check that the node is running, and check AllowTcpForwarding and PermitOpen on the jump host."
         elif self.target.proxy_command:
-            what = f"the ProxyCommand in the ssh configuration did not reach sshd at {place}: {reason}"
-            step = "Check that the node is running, and test the ProxyCommand manually."
+            what = f"the ProxyCommand in the ssh configuration did not reach sshd at {place}: "
+            what += login.proxy_messages or reason
+            step = "Test the ProxyCommand manually. Check that its login has not expired, and that the node is running."
         else:
             what = f"the ssh handshake with {place} failed: {reason}"
             step = "Check that sshd listens on this port. Its log may show that it rejects your address."
@@ -386,6 +390,8 @@ class Connector:
                 "details."
             )
             form_step = "Check the user and the key."
+        if login.has_only_ed25519:
+            step += " A node in FIPS mode rejects Ed25519 keys, and needs an ECDSA or RSA key."
         notes = ""
         if self.target.user == "root" and not login.refused_because and not self.is_jump_host:
             step += " On Proxmox VE, root's keys are in /etc/pve: check `systemctl status pve-cluster` on the console."
@@ -405,8 +411,6 @@ class Connector:
 def _arguments(target: SshTarget) -> dict[str, Any]:
     """Return the asyncssh arguments that depend only on the target's configuration."""
     preferred = target.setting("preferredauthentications")
-    # asyncssh treats the stderr of a ProxyCommand as part of the connection, and closes the connection when it ends.
-    wrapper = ["/bin/sh", "-c", '"$@" 2>/dev/null; exit $?', "sh", os.environ.get("SHELL") or "/bin/sh", "-c"]
     return {
         **_NO_LOCAL_DEFAULTS,
         "kex_algs": _offered_algorithms(target.setting("kexalgorithms"), get_kex_algs()),
@@ -417,7 +421,6 @@ def _arguments(target: SshTarget) -> dict[str, Any]:
         "compression_algs": ["zlib@openssh.com", "none"] if target.setting("compression") == "yes" else ["none"],
         "username": target.user,
         "host_key_alias": target.setting("hostkeyalias") or None,
-        "proxy_command": [*wrapper, f"exec {target.proxy_command}"] if target.proxy_command else None,
         "connect_timeout": None,
         "login_timeout": 0,
         "keepalive_interval": KEEPALIVE,

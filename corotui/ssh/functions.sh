@@ -7,15 +7,23 @@
 # limit SECONDS TOOL...: run a tool with a timeout. On timeout, return 124 and print a line with the tool's name (or
 # `tool_name`, if set). Inside a section, the line goes to the script's stdout (descriptor 3, `frames`); otherwise to
 # stderr.
+#
+# GNU's timeout kills its process group and so ends with 137. That of uutils kills only the tool and returns 124, so the
+# group is killed here. Only a background job shows its ID, and such a job gets stdin only through another descriptor.
 limit() {
     command -v "$2" >/dev/null 2>&1 || return 127
     if command -v timeout >/dev/null 2>&1; then
-        timeout -s KILL "$@" 3>&- && return
+        { timeout -s KILL "$@" <&6 6<&- 3>&- & } 6<&0
+        wait "$!" && return
     else
         (shift && "$@" 3>&-) && return
     fi
     set -- "$?" "$@"
-    [ "$1" = 137 ] || return "$1"
+    if [ "$1" = 124 ] && command -v timeout >/dev/null && ! timeout --version 2>&1 | grep -q GNU; then
+        kill -s KILL -- "-$!" 2>/dev/null || :
+    elif [ "$1" != 137 ]; then
+        return "$1"
+    fi
     printf '\n%s hung %s %s\n' "$mark" "${tool_name:-$3}" "$2" >&"${frames:-2}"
     return 124
 }

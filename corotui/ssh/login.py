@@ -68,6 +68,8 @@ class LoginClient(asyncssh.SSHClient):
         """Why the host key must be rejected. Empty if the host key has not been revoked."""
         self.refused_because = ""
         """Any message that sshd sent after authentication began, for example that the account has expired."""
+        self.proxy_messages = ""
+        """What the ProxyCommand printed to stderr before the handshake failed."""
         self.was_prompted = False
         """True if the operator was prompted. sshd may have closed the connection in the meantime (LoginGraceTime)."""
         self.was_declined = False
@@ -83,6 +85,11 @@ class LoginClient(asyncssh.SSHClient):
         """A description of the credentials that were offered, and of the ssh keys that could not be used."""
         tried = ", ".join([*self._client_keys.tried, *self._methods]) or "nothing (no key, no password)"
         return "; ".join([tried, *self._client_keys.notes])
+
+    @property
+    def has_only_ed25519(self) -> bool:
+        """True if keys were offered, and all of them were Ed25519 keys."""
+        return self._client_keys.algorithms == {b"ssh-ed25519"}
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         self.has_connection = True
@@ -250,6 +257,8 @@ class ClientKeys:
         """Messages about ssh keys that could not be used."""
         self.tried: list[str] = []
         """The ssh keys that were offered to the node."""
+        self.algorithms: set[bytes] = set()
+        """The algorithms of the offered keys."""
         self._agent: asyncssh.SSHAgentClient | None = None
         self._questions: set[asyncio.Future[str | None]] = set()
 
@@ -262,7 +271,7 @@ class ClientKeys:
         named = {path: key for path in self._target.identity_files if (key := _public_key(path))}
         if agent := await self._agent_keys([key.public_data for key in named.values()]):
             self.tried.append("the agent's keys" if len(agent) > 1 else "the agent's key")
-            yield agent
+            yield self._offer(agent)
         offered = {pair.key_public_data for pair in agent}
         encrypted: list[Path] = []
         for path in self._target.identity_files:
@@ -273,11 +282,15 @@ class ClientKeys:
                 continue
             if pairs := self._load_key_pairs(path, encrypted):
                 self.tried.append(f"key {path}")
-                yield pairs
+                yield self._offer(pairs)
         for path in encrypted:
             if pairs := await self._load_encrypted(path):
                 self.tried.append(f"key {path}")
-                yield pairs
+                yield self._offer(pairs)
+
+    def _offer(self, pairs: Sequence[asyncssh.SSHKeyPair]) -> Sequence[asyncssh.SSHKeyPair]:
+        self.algorithms.update(pair.algorithm for pair in pairs)
+        return pairs
 
     def close(self) -> None:
         """Close the connection to the ssh agent."""

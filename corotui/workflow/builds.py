@@ -23,6 +23,7 @@ from corotui.setup.source.pipeline import (
     download_step,
     install,
     make_build_plan,
+    refuse_unavailable,
     remove,
     unbuilt_platforms,
 )
@@ -93,6 +94,7 @@ class Builds(Operations):
         shells.raise_first()
         plan = await make_build_plan(shells.ok, facts, releases, options)
         unbuilt = unbuilt_platforms(plan, package_store_of(self.directory))
+        refuse_unavailable(unbuilt, facts)
         return tuple(describe_build(plan, [target.build_node for target in unbuilt]))
 
     async def install_pending(self) -> None:

@@ -47,6 +47,9 @@ from corotui.errors import (
     raise_all,
 )
 from corotui.monitor.history.store import replication_history
+from corotui.setup.prerequisites.build_node import SIGNED_ONLY
+from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE
+from corotui.setup.source.pipeline import refusal_of
 from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
@@ -75,7 +78,7 @@ from corotui.workflow.setup_errors import (
     setup_refusals,
 )
 from corotui.workflow.software import why_not_built
-from corotui.workflow.state import ProgressKind
+from corotui.workflow.state import ProgressKind, Step
 
 _NOT_TRIED = (PlanChangedError, LockedError, NodeUnreachableError, HostKeyError, UsageError)
 """The errors that do not show whether a fix can work."""
@@ -109,6 +112,7 @@ class Fixes(Operations):
             await self.nodes.refresh_facts()
             self.store.require_reachable()
             await self.rollout.members.propose_host_names()
+            await self.nodes.check_packages()
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
@@ -157,6 +161,10 @@ class Fixes(Operations):
             observed = directory_digests(self.directory)
             self.local.refresh_if_changed()
             await self.store.evaluated()
+            await self.nodes.check_packages()
+            for finding in self.state.errors_of(Step.PREREQUISITES):
+                if finding.code in (PACKAGE_UNAVAILABLE, SIGNED_ONLY):
+                    raise refusal_of(finding)
             return installation_plan(self.state, observed, await self.builds.describe_pending())
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:
@@ -392,6 +400,7 @@ class Fixes(Operations):
         lock.show_step("install")
         if state.nodes_to_install and state.cluster.install.method is InstallMethod.SOURCE:
             await self.builds.install_pending()
+        await self.nodes.check_packages()  # a fix or the build may have outdated the list of repositories to enable
         remedies = runnable_remedies(self.state.packages_missing)
         await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
         missing_packages = self.state.packages_to_install.items()

@@ -49,6 +49,8 @@ class LocalState:
         plan = state.plan if (cluster, conf) == (state.cluster, state.conf) else None
         known = {node.name: node for node in state.nodes}
         nodes = tuple(known.get(node.name, NodeStatus(node.name)) for node in cluster.nodes)
+        if cluster.install != state.cluster.install:
+            nodes = tuple(map(_without_package_checks, nodes))
         self._store.update(cluster=cluster, conf=conf, nodes=nodes, plan=plan)
 
     def refresh(self, **changes: Unpack[StateChanges]) -> None:
@@ -128,6 +130,10 @@ class LocalState:
         with suppress(CorotuiError), Journal(self._directory) as journal:  # `read_journal` reports a lost journal
             known_digests = GenerationStore(self._directory, journal).digests()
         return {**evaluate_state(state, known_digests), **self.read_journal()}
+
+
+def _without_package_checks(node: NodeStatus) -> NodeStatus:
+    return node if node.facts is None else replace(node, facts=replace(node.facts, package_checks=None))
 
 
 def _inputs(state: WorkflowState) -> object:

@@ -40,6 +40,17 @@ _MAX_FACTS_AGE = 5.0
 """The maximum age of node facts, in seconds. Older facts are refreshed before a network probe."""
 
 
+def _can_install(facts: NodeFacts) -> bool:
+    return facts.package_checks is not None and all(check.can_install for check in facts.package_checks)
+
+
+def _with_package_checks(facts: NodeFacts, earlier: NodeFacts | None) -> NodeFacts:
+    """Return new facts with the earlier checks of the packages, unless something was installed since."""
+    if earlier is None or (earlier.commands, earlier.packages) != (facts.commands, facts.packages):
+        return facts
+    return replace(facts, package_checks=earlier.package_checks)
+
+
 @dataclass
 class Nodes(Operations):
     """Connects to the nodes, gathers their facts, and probes the links."""
@@ -54,10 +65,11 @@ class Nodes(Operations):
             self.shells.forget_failures()
             await self.shells.open()
 
-    async def discover(self, names: Sequence[str] | None = None, *, again: bool = False) -> None:
+    async def discover(self, names: Sequence[str] | None = None, *, again: bool = False, packages: bool = True) -> None:
         """Gather the facts of the named nodes (default: all), and derive links and findings from them.
 
-        With `again`, nodes that were recently unreachable are retried.
+        With `again`, nodes that were recently unreachable are retried. With `packages`, their package managers are
+        asked for what the set-up would install.
         """
         async with self.store.busy("gathering facts from the nodes"):
             if again:
@@ -67,6 +79,27 @@ class Nodes(Operations):
                 await self.refresh_facts(names)
             finally:
                 self.store.update(checking=frozenset())
+            if packages:
+                await self.check_packages(again=True)
+
+    async def check_packages(self, *, again: bool = False) -> None:
+        """Ask the package managers for what the set-up would install. Unless `again`, checks that passed are kept."""
+        state = self.state
+        nodes = [node.facts for node in state.nodes if node.facts and node.live and node.facts.root]
+        if not state.packages_to_install or (not again and all(map(_can_install, nodes))):
+            return
+        from corotui.workflow.package_checks import check_installation  # a running cluster does not need it
+
+        names = [facts.node for facts in nodes]
+        self.store.update(checking_packages=True)
+        try:
+            checks = await check_installation(state, await self.shells.open(names))
+            if self.state.cluster.install == state.cluster.install:  # the operator can change it meanwhile
+                for name in checks.keys() & self.state.facts.keys():
+                    self.store.update_node(name, facts=replace(self.state.facts[name], package_checks=checks[name]))
+                await self.local.evaluate_in_thread()
+        finally:
+            self.store.update(checking_packages=False)
 
     async def refresh_facts(self, names: Sequence[str] | None = None) -> None:
         """Gather facts as part of another operation. Each node is queried as soon as it is connected."""
@@ -84,7 +117,8 @@ class Nodes(Operations):
             if error := results.errors.get(name):
                 self.store.update_node(name, connection=Connection.FAILED, error=error.what, failure=error, live=False)
                 raise error
-            self.store.update_node(name, facts=results.ok[name], live=True)
+            known = next((node.facts for node in self.state.nodes if node.name == name and node.live), None)
+            self.store.update_node(name, facts=_with_package_checks(results.ok[name], known), live=True)
             if name in self.state.checking:  # show this node's results without waiting for the slowest node
                 self.store.start_preparation(self.local.evaluate_in_thread)
                 await self.store.evaluated()

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, Finding, Severity
 from corotui.engine.approve.refusal import Override, Refusal
+from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE, describe_enabling
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import step_status
 
@@ -56,6 +57,7 @@ def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
 
 def other_installations(state: WorkflowState) -> Iterator[str]:
     """Yield a sentence for each additional installation: replacing an existing corosync, or installing Pacemaker."""
+    yield from describe_enabling(list(state.facts.values()))
     if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
         versions = ", ".join(sorted({state.facts[name].corosync.version for name in replaced}))
         yield f"Replace corosync {versions} on {', '.join(replaced)} with a build from source."
@@ -68,7 +70,7 @@ def other_installations(state: WorkflowState) -> Iterator[str]:
 def setup_refusals(state: WorkflowState) -> tuple[Refusal, ...]:
     """Return a refusal for each error that blocks a setup step, and that `apply` can neither fix nor install."""
     refusals = [
-        Refusal(finding.code, finding.what, finding.node, _manual_fix(finding))
+        _refusal(finding)
         for finding in dict.fromkeys((*prerequisite_errors(state), *state.packages_missing))
         if finding.severity is Severity.ERROR and not remedy_commands([finding])
     ]
@@ -77,6 +79,12 @@ def setup_refusals(state: WorkflowState) -> tuple[Refusal, ...]:
             next_step = f"{_manual_fix(finding)} Use --allow-finding {finding.code} to proceed anyway."
             refusals.append(Refusal(finding.code, finding.what, None, next_step, Override.FINDING))
     return tuple(refusals)
+
+
+def _refusal(finding: Finding) -> Refusal:
+    if finding.code == PACKAGE_UNAVAILABLE:  # only the package manager's error says what is missing
+        return Refusal(finding.code, f"{finding.what} {finding.evidence[0].text}", None, _manual_fix(finding))
+    return Refusal(finding.code, finding.what, finding.node, _manual_fix(finding))
 
 
 def _manual_fix(finding: Finding) -> str:

@@ -9,7 +9,9 @@ from corotui.classes import dataclass
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError, UsageError
-from corotui.setup.prerequisites.packages import choose_build_node, install_service, is_too_old
+from corotui.setup.prerequisites.build_node import choose_build_node
+from corotui.setup.prerequisites.distributions import is_too_old
+from corotui.setup.prerequisites.packages import install_service
 from corotui.setup.source.build_plan import BuildPlan
 from corotui.setup.source.build_user import USER
 from corotui.setup.source.releases import chosen_version, releases_to_build, version_key, version_to_build

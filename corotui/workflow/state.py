@@ -341,6 +341,8 @@ class WorkflowState:
     """The result of the last network probe; None if the links, ports or transport have changed since."""
     checking: frozenset[str] = frozenset()
     """The nodes whose facts are being gathered and evaluated."""
+    checking_packages: bool = False
+    """True while the package managers are asked for what the set-up would install."""
     has_outdated_nodelist: bool = False
     """True if the corosync.conf of a new cluster lists other machines than cluster.toml."""
     ignored_codes: frozenset[str] = frozenset()
@@ -576,6 +578,7 @@ class StateChanges(TypedDict, total=False):
     findings_by_step: Mapping[Step, tuple[Finding, ...]]
     probe: ProbeReport | None
     checking: frozenset[str]
+    checking_packages: bool
     has_outdated_nodelist: bool
     ignored_codes: frozenset[str]
     outcome: Outcome | None

@@ -104,7 +104,7 @@ def _lacks_facts(state: WorkflowState) -> bool:
 
 
 def _prerequisites(state: WorkflowState) -> _Result:
-    if state.checking:
+    if state.checking or state.checking_packages:
         return _Result(StepState.BUSY, "checking")
     if errors := state.errors_of(Step.PREREQUISITES):
         return _blocked(errors)

@@ -23,7 +23,7 @@ PINNED = dict(zip(RELEASES, TESTED_RELEASES, strict=True))
 """If Debian unstable no longer has its version, run the acceptance series, and update TESTED_RELEASES."""
 _WITH_NODE_IMAGE = ("2.1", "3.0")
 _CACHE = Path("/var/cache/corotui-tests")
-_TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_simulate", "crm_verify")
+_TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_resource", "crm_simulate", "crm_verify")
 _WRAPPER = """\
 #!/bin/sh
 PCMK_schema_directory={root}/usr/share/pacemaker exec {loader} --library-path {libraries} {root}/usr/sbin/{tool} "$@"

@@ -22,6 +22,7 @@ from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.takeovers import refuse_scale_out
+from corotui.stack.pacemaker.addresses import ADDRESS_STAYS
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.moves import MoveConstraint, move_constraints, watched_fail_counts
@@ -136,6 +137,9 @@ class Move:
         """Return the plan for a service that is on its target already."""
         verb = "promoted" if self.resource.needs_promotion else "running"
         result = f"{self.service.name} is already {verb} on {self.target}."
+        if self.service.misplaced and not self.leftovers:
+            what = f"{result} Its address {self.service.misplaced[0].name} is not, and a move does not change that."
+            return ActionPlan(self.request, failed_checks=(Refusal(ADDRESS_STAYS, what, next_step=_DOCTOR),))
         if not self.leftovers:
             return ActionPlan(self.request, result=result)
         steps = (release_step(self.leftovers),)

@@ -9,6 +9,7 @@ from functools import partial
 from corotui.changes.config.plan.device import device_host
 from corotui.changes.fence_devices.advice import coverage_warnings, level_advice, only_link_warnings, refuse_agent
 from corotui.changes.fence_devices.agents import read_agent
+from corotui.changes.fence_devices.clouds import cloud_parameters, cloud_warnings, refuse_other_instances
 from corotui.changes.fence_devices.delay import default_survivor, with_delay
 from corotui.changes.fence_devices.form import form_error
 from corotui.changes.fence_devices.inputs import FencingInputs, with_simulation
@@ -41,7 +42,8 @@ from corotui.stack.power.query import query_power
 
 async def read_family(agent: str, name: str, inputs: FencingInputs) -> DeviceFamily:
     """Return the agent's devices and form. Raises RefusedError if the agent is not installed on all nodes."""
-    return DeviceFamily.of(await read_agent(inputs.shells, agent), name, inputs.targets, inputs.cib)
+    family = DeviceFamily.of(await read_agent(inputs.shells, agent), name, inputs.targets, inputs.cib)
+    return replace(family, known=cloud_parameters(agent, inputs.situation.inputs.facts))
 
 
 async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> FencingPlan:
@@ -58,7 +60,7 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
     scripts = PasswordScripts(inputs.scripts, inputs.cib)
     devices, delay = _with_race_delay(family.devices(node_values(family.form, request, scripts)), request, inputs)
     devices = with_cloud_timeout(devices, cloud_platform(inputs.situation.inputs.facts.values()), inputs.cib.config)
-    if refusals := tuple(_refuse_own_addresses(devices, family, inputs)):
+    if refusals := (*_refuse_own_addresses(devices, family, inputs), *refuse_other_instances(family.form, request)):
         return FencingPlan(request, failed_checks=refusals)
     drafts = [with_passwords(device, family.metadata, scripts) for device in devices]
     targets = {node: inputs.targets[node] for node in family.form.targets(request)}
@@ -92,6 +94,7 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
         warnings=(
             *only_link_warnings(matrix, current.running_nodes, current.facts.values()),
             *coverage_warnings(after, devices, has_plugs=family.form.has_plugs),
+            *cloud_warnings(request.agent),
         ),
         advice=tuple(level_advice(after, own, is_bmc=not family.form.has_plugs and len(devices) > 1)),
         failed_checks=tuple(_refuse_absent(inputs)),

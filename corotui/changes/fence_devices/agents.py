@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 
 from corotui.changes.fence_devices.advice import SBD_ADVICE, SBD_AGENTS, proposed_agents, refuse_sbd
@@ -13,10 +14,12 @@ from corotui.cluster.model import Cluster, InstallMethod
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.refusal import Refusal
 from corotui.errors import RefusedError
-from corotui.setup.prerequisites.fence_agents import install_fence_agent, lacks_ipmitool
+from corotui.setup.prerequisites.distributions import advice_for
+from corotui.setup.prerequisites.fence_agents import agent_words, install_fence_agent, lacks_ipmitool
+from corotui.setup.prerequisites.package_checks import check_packages, describe_enabling
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts, PackageUse
 from corotui.stack.power.metadata import AgentMetadata, fetch_installed_agents, fetch_metadata
 
 
@@ -65,16 +68,42 @@ async def plan_installation(
     if not lacking:
         return FencingPlan(request, result=f"{agent} is already installed.")
     names = format_list(lacking, most=MAX_NAMES)
-    installations = {node: install_fence_agent(facts[node], agent) for node in lacking}
-    if cluster.install.method is InstallMethod.PRESENT or not all(installations.values()):
-        reason = (
-            "cluster.toml forbids installations" if all(installations.values()) else "the package manager is unknown"
-        )
+    is_known = all(facts[node].os.package_tool for node in lacking)
+    if cluster.install.method is InstallMethod.PRESENT or not is_known:
+        reason = "cluster.toml forbids installations" if is_known else "the package manager is unknown"
         what = f"{agent} or a tool that it needs is not installed on {names}, and {reason}."
         refusal = Refusal("fence-agent-missing", what, next_step="Install the distribution's fence agents there.")
         return FencingPlan(request, failed_checks=(refusal,))
-    summary = f"Install {agent} on {names} from the distribution's packages. A second plan then shows its devices."
-    return FencingPlan(request, (summary,), f"Installed {agent} on {names}.", installations)
+
+    async def check(shell: Shell) -> NodeFacts:
+        os = facts[shell.node].os
+        result = await check_packages(shell, os, PackageUse.AGENT, agent, agent_words(os, agent))
+        return replace(facts[shell.node], package_checks=(result,))
+
+    checked = await on_nodes(shells.for_nodes(lacking), check)
+    checked.raise_all()
+    if unavailable := _refuse_unavailable(agent, checked.ok):
+        return FencingPlan(request, failed_checks=(unavailable,))
+    installations = {node: install_fence_agent(checked.ok[node], agent) for node in lacking}
+    summary = (
+        *describe_enabling([checked.ok[node] for node in lacking]),
+        f"Install {agent} on {names} from the distribution's packages. A second plan then shows its devices.",
+    )
+    return FencingPlan(request, summary, f"Installed {agent} on {names}.", installations)
+
+
+def _refuse_unavailable(agent: str, facts: Mapping[str, NodeFacts]) -> Refusal | None:
+    failed = {}
+    for node, node_facts in facts.items():
+        for check in node_facts.package_checks or ():
+            if check.can_install is False:
+                failed[node] = check
+    if not failed:
+        return None
+    node, check = next(iter(failed.items()))
+    what = f"{format_list(list(failed), most=MAX_NAMES)} cannot install {agent}. {check.reason}"
+    next_step = f"Check the agent's name. {advice_for(facts[node].os, PackageUse.AGENT)}"
+    return Refusal("fence-agent-missing", what, next_step=next_step)
 
 
 async def _can_run(shell: Shell, agent: str) -> bool:

@@ -26,21 +26,28 @@ PLUG = "plug"
 """The field for a node's name or outlet on the device. Its values become the host map."""
 MAX_VALUE = 1024  # characters
 
-_LOGIN = ("ip", "username", "password")
+_USUAL = ("ip", "username", "password", "region")
 _NOT_OFFERED = regex(r"action|help|version|nodename|port|port_as_ip|quiet|verbose(_level)?|debug(_file)?")
 """The parameters that Pacemaker sets, that run no action, or that would log the password."""
 _HOST_OPTIONS = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check")
+_ACTIONS = {
+    "reboot": "a reboot",
+    "off": "switching the power off",
+    "on": "switching the power on",
+    "monitor": "the recurring check of the device",
+    "status": "a query for the power state",
+    "list": "a query for the device's plugs",
+}
+"""The actions that have a timeout and a number of attempts of their own (pacemaker-fenced(7))."""
 _PACEMAKER_OPTIONS = (
     AgentParameter("pcmk_delay_base", "Fixed delay before the node is fenced"),
     AgentParameter("pcmk_delay_max", "Upper limit of a random delay before the node is fenced", "duration"),
     AgentParameter("pcmk_action_limit", "Number of actions that the device can run simultaneously", "integer", "1"),
     AgentParameter("pcmk_reboot_action", "Action for a reboot", "select", "reboot", ("reboot", "off")),
-    AgentParameter("pcmk_reboot_timeout", "Timeout of a reboot", "duration"),
-    AgentParameter("pcmk_reboot_retries", "Number of attempts to reboot", "integer", "2"),
-    AgentParameter("pcmk_off_timeout", "Timeout for switching the power off", "duration"),
-    AgentParameter("pcmk_monitor_timeout", "Timeout of the recurring check of the device", "duration"),
-    AgentParameter("pcmk_status_timeout", "Timeout of a query for the power state", "duration"),
+    *(AgentParameter(f"pcmk_{name}_timeout", f"Timeout of {text}", "duration") for name, text in _ACTIONS.items()),
+    *(AgentParameter(f"pcmk_{name}_retries", f"Attempts of {text}", "integer", "2") for name, text in _ACTIONS.items()),
 )
+_PLUGS = {"fence_aws": "Instance ID"}
 _BOOLEANS = ("1", "0", "true", "false", "yes", "no", "on", "off")
 _NUMBER = regex(r"-?(?:0x[0-9a-f]{1,8}|[0-9]{1,10})", re.IGNORECASE)
 _MAX_WORD = 40
@@ -121,6 +128,8 @@ class FenceForm:
     current: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The parameters of the existing devices, by the node that they fence. They hold scripts in place of secrets."""
     remote_nodes: tuple[str, ...] = ()
+    known: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The parameters that each node's cloud has reported, such as its instance ID as the plug."""
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -151,9 +160,10 @@ class FenceForm:
                 continue
             is_own_address = name == "ip" and not self.has_plugs
             is_needed = is_own_address or (parameter.is_required and not parameter.default)
-            fields.append(FormField(parameter, is_needed, is_needed or name in _LOGIN, is_own_address))
+            fields.append(FormField(parameter, is_needed, is_needed or name in _USUAL, is_own_address))
         if self.has_plugs:
-            plug = AgentParameter(PLUG, "Outlet or machine name on the device (default: the node's name)")
+            description = _PLUGS.get(self.metadata.name, "Outlet or machine name on the device")
+            plug = AgentParameter(PLUG, f"{description} (default: the node's name)")
             fields.append(FormField(plug, is_usual=True, is_per_node=True))
         return tuple(sorted(fields, key=_display_order))
 
@@ -164,7 +174,10 @@ class FenceForm:
 
     def values_for(self, node: str, request: AddDevicesRequest) -> dict[str, str]:
         """Return a node's parameters after the request. A node without a device starts with what the others share."""
-        values = dict(self.current.get(node) or self._shared_values())
+        known = self.known.get(node, {})
+        values = dict(self.current.get(node) or {**known, **self._shared_values()})
+        if PLUG in known:  # a shared device does not list a new node yet
+            values.setdefault(PLUG, known[PLUG])
         for key, value in sorted(request.values.items(), key=lambda item: bool(item[0].node)):
             found = self.find_field(key.parameter)
             if found is not None and key.node in ("", node):
@@ -302,7 +315,7 @@ def form_error(*problems: FormProblem) -> UsageError:
 
 
 def _display_order(item: FormField) -> tuple[bool, int]:
-    return not item.is_usual, _LOGIN.index(item.name) if item.name in _LOGIN else len(_LOGIN)
+    return not item.is_usual, _USUAL.index(item.name) if item.name in _USUAL else len(_USUAL)
 
 
 def _expected(parameter: AgentParameter, value: str) -> str:

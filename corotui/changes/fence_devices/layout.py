@@ -47,6 +47,8 @@ class DeviceFamily:
     nodes: Mapping[str, str]
     """Pacemaker's name for each node in cluster.toml, and for each remote node."""
     cib: CibCopy
+    known: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """See `FenceForm.known`."""
 
     @classmethod
     def of(cls, metadata: AgentMetadata, name: str, nodes: Mapping[str, str], cib: CibCopy) -> DeviceFamily:
@@ -99,7 +101,7 @@ class DeviceFamily:
                 device = self.existing.get(self.name)
             if device is not None:
                 current[node] = self._form_values(device, target)
-        return FenceForm(self.metadata, tuple(self.nodes), current, remote)
+        return FenceForm(self.metadata, tuple(self.nodes), current, remote, self.known)
 
     def _is_remote(self, target: str) -> bool:
         return target in self.cib.config.remote_machines

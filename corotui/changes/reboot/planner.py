@@ -14,6 +14,7 @@ from corotui.changes.reboot.job import units_to_hold
 from corotui.changes.reboot.model import RebootPlan, RebootRequest
 from corotui.changes.reboot.plan_text import plan_sentences
 from corotui.changes.reboot.proxmox_plan import plan_guests
+from corotui.changes.reboot.update_check import with_update_checks
 from corotui.changes.reboot.versions import with_version_checks
 from corotui.classes import dataclass
 from corotui.directory.lock import boot_id
@@ -112,6 +113,7 @@ async def plan_reboot(
     )
     plan = await _with_prediction(plan, predictor, sample, shells)
     plan = await with_version_checks(plan, situation, shells)
+    plan = await with_update_checks(plan, situation.inputs.facts, shells)
     return replace(plan, summary=tuple(plan_sentences(request, plan.cycles, skipped)))
 
 

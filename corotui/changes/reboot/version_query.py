@@ -11,9 +11,11 @@ from corotui.cluster.text import lines_of
 from corotui.conf.version import FEATURES, Version, version_or_none
 from corotui.errors import WorkError
 from corotui.patterns import regex
+from corotui.setup.prerequisites.rpm_repositories import disabled_repository
 from corotui.setup.source.build_plan import upstream_version
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
+from corotui.stack.facts.model import PackageUse
 from corotui.stack.pacemaker.values import version_numbers
 
 Numbers = tuple[int, ...]
@@ -42,7 +44,11 @@ offers() {
         printf '%s\n' "$found" | awk -v held="$held" '/^[a-z]/ { name = $1 }
             $1 == "Candidate:" && !index(held, name) { sub(/:$/, "", name); print name, $2 }' ;;
     dnf | yum)
-        found=$(limit 20 "$1" -q -C '--setopt=*.skip_if_unavailable=0' check-update pacemaker corosync)
+        # A disabled repository has no cache. The operator's command may enable it.
+        repository=$(case $1 in dnf) DISABLED_DNF ;; *) DISABLED_YUM ;; esac)
+        source=-C
+        [ -z "$repository" ] || source=--enablerepo=$repository
+        found=$(limit 30 "$1" -q "$source" '--setopt=*.skip_if_unavailable=0' check-update pacemaker corosync)
         case $? in 0 | 100) ;; *) return 1 ;; esac
         printf '%s\n' "$found" | awk '/^(pacemaker|corosync)[.]/ { sub(/[.].*/, "", $1); print $1, $2 }' ;;
     zypper)
@@ -55,7 +61,9 @@ section installed limit 5 pacemakerd --features
 section running running_pacemaker
 section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"
-""",
+""".replace("DISABLED_DNF", disabled_repository("dnf", PackageUse.CLUSTER)).replace(
+        "DISABLED_YUM", disabled_repository("yum", PackageUse.CLUSTER)
+    ),
     name="stack-versions",
     seconds=55.0,
     reuse_shell=True,

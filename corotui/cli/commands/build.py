@@ -28,7 +28,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out) as workflow:
         with report_steps(workflow, args, out):
             workflow.require_nodes()
-            await workflow.nodes.discover()
+            await workflow.nodes.discover(packages=False)
             workflow.require_reachable()
             with stop_on_signals(workflow.stop, out) as interrupted:
                 try:
@@ -111,6 +111,7 @@ _PLATFORM_LABELS = {
     "could_serve": "also in the distribution",
     "packages": "build dependencies",
     "missing": "dependencies to install",
+    "repositories": "repositories to enable",
 }
 
 

@@ -27,7 +27,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         workflow.doctor.runs_agents = args.run_agents
         workflow.doctor.offers_failed_fixes = args.fix not in (None, NEXT)
         if args.prove:
-            await attempt_work(workflow.nodes.discover(), out)
+            await attempt_work(workflow.nodes.discover(packages=False), out)
             await attempt_work(workflow.nodes.probe(), out)
         await workflow.doctor.diagnose(at)
         if args.fix is not None:

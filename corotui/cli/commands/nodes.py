@@ -30,7 +30,7 @@ async def facts(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes and print their facts. Return the exit code."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         names = [workflow.local.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
-        await workflow.nodes.discover(names)
+        await workflow.nodes.discover(names, packages=False)
         errors = {name: error for name, error in workflow.unreachable_nodes.items() if name in names}
         nodes = {name: workflow.state.facts[name] for name in names if name not in errors}
     out.document({"nodes": {name: to_json(facts) for name, facts in nodes.items()} | errors})
@@ -128,7 +128,7 @@ async def _examine(
     Return the workflow state and the error of each unreachable node.
     """
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        await workflow.nodes.discover()
+        await workflow.nodes.discover(packages=tests_new_links)
         if networks is not None:
             await _use(workflow, networks, out)
         if args.prove:

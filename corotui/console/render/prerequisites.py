@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from corotui.cluster.finding import Severity, by_severity
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark
-from corotui.setup.prerequisites.table import PREREQUISITES, Prerequisite
+from corotui.setup.prerequisites.table import PACKAGES, PREREQUISITES, Prerequisite
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 
 _WORST_FIRST = ("error", "warning", "untested", "busy", "todo", "stale", "ok")
@@ -29,7 +29,7 @@ def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) ->
     """Return one cell of the table."""
     if node.connection.is_down:
         return PrerequisiteCell("untested", "no answer")
-    if node.name in state.checking:
+    if node.name in state.checking or (state.checking_packages and check.title == PACKAGES):
         return PrerequisiteCell("busy", "checking")
     if node.facts is None:
         return PrerequisiteCell("todo")

@@ -137,7 +137,9 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
         is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
-        if service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
+        if service.misplaced:
+            yield f"The address of {service.name} does not lead to its primary."
+        elif service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
             yield f"{service.name} has no primary{where}."
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)

@@ -12,7 +12,7 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
-from corotui.diagnosis.doctor.causes.placement import MISPLACED, READ_ONLY
+from corotui.diagnosis.doctor.causes.placement import READ_ONLY
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
@@ -21,6 +21,7 @@ from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.diagnosis.incidents.suspects import references
 from corotui.monitor import pmxcfs
 from corotui.monitor.links import LINK_DOWN
+from corotui.monitor.resource_findings import MISPLACED
 from corotui.monitor.resources import STOPPED
 from corotui.stack.logs.failure_logs import Quote, daemon_errors
 from corotui.stack.logs.kinds import LogKind

@@ -11,6 +11,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.review.checks.cluster import cluster_findings
 from corotui.diagnosis.review.checks.pacemaker import pacemaker_findings
 from corotui.diagnosis.review.checks.sbd import sbd_findings
+from corotui.diagnosis.review.checks.workloads import workload_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import is_all_unmanaged
 from corotui.diagnosis.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
@@ -51,6 +52,7 @@ def make_review(
         *_elected_takeovers(outcomes),
         *cluster_findings(evidence),
         *pacemaker_findings(evidence, outcomes),
+        *workload_findings(evidence),
         *sbd_findings(evidence),
     )
     codes = {finding.code for finding in own}

@@ -21,8 +21,9 @@ from corotui.diagnosis.review.model import (
     ServiceOutcome,
     SingleFailure,
 )
+from corotui.stack.pacemaker.agent_replicas import lacks_hana_hook
 from corotui.stack.pacemaker.agents import traits_of
-from corotui.stack.pacemaker.data_loss import DataImpact, crash_impacts, worst_data_impacts
+from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact, crash_impacts, worst_data_impacts
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.placement import loses_synchronous_standby, successor_waits
 from corotui.stack.pacemaker.resource import Resource
@@ -93,8 +94,12 @@ def with_decided_races(outcomes: Sequence[FailureOutcome]) -> Iterator[FailureOu
 def _data_impacts(evidence: ReviewEvidence, services: Sequence[ServiceOutcome]) -> Iterator[DataImpact]:
     resources = {resource.name: resource for resource in evidence.resources}
     for outcome in services:
-        if outcome.fate is Fate.PROMOTED:
-            yield from crash_impacts(outcome.part_of, resources[outcome.service], [outcome.node])
+        if outcome.fate is not Fate.PROMOTED:
+            continue
+        resource = resources[outcome.service]
+        yield from crash_impacts(outcome.part_of, resource, [outcome.node])
+        if evidence.cib is not None and lacks_hana_hook(evidence.cib, resource):
+            yield DataImpact(outcome.part_of, DataEffect.UNKNOWN, "HANA's hook does not report a lost synchronization")
 
 
 def _waiting_writes(

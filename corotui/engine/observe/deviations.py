@@ -216,7 +216,7 @@ def down_services(
             if earlier is not None and earlier.is_serving:
                 is_known = False
                 has_lost_resource |= _has_stopped_serving(earlier, resource, sample, gone)
-        if has_lost_resource or is_known:
+        if has_lost_resource or is_known or service.misplaced:
             down.append(service.name)
     return down
 

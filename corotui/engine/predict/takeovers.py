@@ -9,6 +9,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.overrides import SHUTDOWN_BLOCKED
 from corotui.engine.approve.refusal import Refusal
+from corotui.stack.pacemaker.addresses import ADDRESS_STAYS, broken_ties, describe_staying
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.graph import ActionKind
@@ -49,6 +50,7 @@ def agent_warnings(simulations: Sequence[Simulation]) -> Iterator[str]:
 
 def former_primary_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
     """Yield a risk for each takeover that ends the replication. It is an error if the plan needs a second takeover."""
+    yield from address_risks(cib, simulations)
     for name, history in _takeovers(simulations).items():
         traits = traits_of(history[0].agent)
         former = format_list(history[0].promoted)
@@ -67,6 +69,17 @@ def former_primary_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterato
             message += " The second takeover of this plan is therefore impossible."
             advice = "Change one node at a time, and register the former primary in between."
             yield StackRisk(NEEDS_REGISTRATION, Severity.ERROR, message, advice)
+
+
+def address_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
+    """Yield a risk for each address that a takeover leaves behind."""
+    known = {tie.name for tie in broken_ties(simulations[0].before, cib)}
+    for simulation in simulations:
+        for tie in broken_ties(simulation.after, cib):
+            if tie.name not in known:
+                known.add(tie.name)
+                what = describe_staying(tie, simulation.after, cib)
+                yield StackRisk(ADDRESS_STAYS, Severity.ERROR, what, tie.advice(cib))
 
 
 def locked_out(simulations: Sequence[Simulation]) -> frozenset[tuple[str, str]]:

@@ -7,7 +7,7 @@ from functools import cached_property
 from itertools import combinations
 
 from corotui.classes import dataclass
-from corotui.cluster.commands import command, quote
+from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Evidence, Finding, Remedy, Severity
 from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.phrasing import format_list
@@ -160,7 +160,7 @@ def correct_names_remedy(node: str, addresses: Mapping[str, str]) -> Remedy:
         f"map {listed} in /etc/hosts on {node}",
         node,
         (
-            "[ -e /etc/hosts.corotui ] || cp -p /etc/hosts /etc/hosts.corotui",
+            f"[ -e /etc/hosts.corotui ] || {{ cp -p /etc/hosts /etc/hosts.corotui && {_LABEL_COPY}; }}",
             *(_set_names(same, address) for address, same in names.items()),
         ),
         consequence="The original file is saved as /etc/hosts.corotui. "
@@ -168,6 +168,9 @@ def correct_names_remedy(node: str, addresses: Mapping[str, str]) -> Remedy:
         undo="To undo, run `cp /etc/hosts.corotui /etc/hosts`.",
         verify=" && ".join(checks),
     )
+
+
+_LABEL_COPY = restore_labels("/etc/hosts.corotui")
 
 
 def _set_names(names: Sequence[str], address: str) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from corotui.cluster.finding import Finding, by_severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.constants import BASE_PORT
-from corotui.setup.prerequisites import corosync, firewalls, node, packages
+from corotui.setup.prerequisites import build_node, corosync, firewalls, node, package_checks
 from corotui.setup.prerequisites.corosync import is_installed
 from corotui.stack.facts.model import NodeFacts
 
@@ -22,8 +22,9 @@ def findings(
     found = [
         *node.findings(facts, ports),
         *corosync.findings(facts, install),
+        *package_checks.findings(facts),
         *firewalls.findings(facts, ports, transport),
     ]
     if install.method is InstallMethod.SOURCE and not all(map(is_installed, facts.values())):
-        found += packages.findings(facts, install)
+        found += build_node.findings(facts, install)
     return by_severity(found)

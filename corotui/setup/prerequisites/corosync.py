@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from corotui.cluster.commands import ServiceManager, command
+from corotui.cluster.commands import ServiceManager, command, restore_labels
 from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
@@ -19,7 +19,6 @@ from corotui.conf.version import Version, version_or_none
 from corotui.setup.prerequisites.packages import (
     install_packages,
     install_service,
-    repository_hint,
     restore_library,
 )
 from corotui.stack.facts.gather import PROXMOX, PROXMOX_HA
@@ -66,7 +65,7 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
             if not commands:
                 manual = 'Install corosync manually, or set method = "source" under [install] in cluster.toml.'
                 remedy = Remedy(title, node, manual=manual)
-            why = repository_hint(facts)
+            why = ""
             if not commands:
                 why = f"corotui does not know of a corosync package for {facts.os.name or 'this distribution'}."
             return Finding(Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,))
@@ -223,7 +222,6 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
     conf = corosync.conf.encode("latin-1")
     named = log_directories(summarize(conf, corosync.release or DEFAULT_RELEASE).logfiles)
     for directory in {"/var/log/cluster", "/var/log/corosync"}.intersection(named).difference(facts.directories):
-        set_selinux_label = f"! command -v restorecon >/dev/null || restorecon {directory}"
         yield Finding(
             Severity.ERROR,
             "log-directory-missing",
@@ -234,7 +232,7 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
                 Remedy(
                     f"create {directory} on {node}",
                     node,
-                    (command("install", "-d", "-m", "0750", directory), set_selinux_label),
+                    (command("install", "-d", "-m", "0750", directory), restore_labels(directory)),
                     verify=command("test", "-d", directory),
                 ),
             ),

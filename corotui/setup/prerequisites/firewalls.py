@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.commands import command, quote
+from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
@@ -369,7 +369,8 @@ def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
     return (
         "for file in /etc/nftables.conf /etc/sysconfig/nftables.conf; do "
         f"if [ -f $file ] && {has_table} $file && ! grep -qF {quote(lines[0])} $file; "
-        f"then cp -p $file $file.corotui && {command('printf', _LINE, '', *lines)} >>$file && "
+        f"then cp -p $file $file.corotui && {restore_labels('$file.corotui')} && "
+        f"{command('printf', _LINE, '', *lines)} >>$file && "
         "{ nft -c -f $file >/dev/null 2>&1 || cp -p $file.corotui $file; }; fi; done"
     )
 

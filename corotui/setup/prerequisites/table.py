@@ -41,6 +41,12 @@ def _service(facts: NodeFacts) -> str:
     return facts.service_manager.value
 
 
+def _packages(facts: NodeFacts) -> str | None:
+    if facts.package_checks is None:
+        return "" if facts.corosync.version else None
+    return "offered" if facts.package_checks else ""
+
+
 def _disks(facts: NodeFacts) -> str | None:
     return "" if facts.disks else None
 
@@ -81,11 +87,14 @@ _SERVICE_CODES = {
     "corosync-runs-twice": "runs twice",
     "log-directory-missing": "no log dir",
 }
+_PACKAGE_CODES = {"package-unavailable": "missing", "signed-packages-only": "only signed", "repository-disabled": ""}
+PACKAGES = "packages"
 PREREQUISITES = (
     Prerequisite("system", _system, _SYSTEM_CODES),
     Prerequisite("root access", _root, {NOT_ROOT: "none"}),
     Prerequisite("no other cluster", _cluster, _CLUSTER_CODES),
     Prerequisite("service", _service, _SERVICE_CODES),
+    Prerequisite(PACKAGES, _packages, _PACKAGE_CODES),
     Prerequisite("disk space", _disks, {"disk-room": "low", "disk-read-only": "read-only"}),
     Prerequisite("clock", _clock, {"clock-offset": "wrong", "clock-not-synchronised": "", "operator-clock": ""}),
     Prerequisite("UDP ports", _ports, {"port-in-use": "in use"}),

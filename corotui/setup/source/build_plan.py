@@ -9,13 +9,14 @@ from types import MappingProxyType
 
 from corotui.cluster.commands import ServiceManager, command
 from corotui.errors import RefusedError, UsageError
-from corotui.setup.prerequisites.packages import USE_PACKAGES, all_dependencies, is_too_old
+from corotui.setup.prerequisites.build_node import USE_PACKAGES
+from corotui.setup.prerequisites.distributions import all_dependencies, is_too_old
 from corotui.setup.prerequisites.rpm_repositories import dnf, with_repository
 from corotui.setup.source.build_user import USER
 from corotui.setup.source.package_store import Package
 from corotui.setup.source.releases import BuildOptions, Release, version_key
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.model import NodeFacts, Os
+from corotui.stack.facts.model import NodeFacts, Os, PackageCheck, PackageUse
 
 _ALWAYS = ("compiler", "make", "pkg-config", "archives")
 _BY_COMPONENT: Mapping[str, tuple[str, ...]] = {
@@ -117,6 +118,13 @@ class PlatformPlan:
     """Packages of the distribution that the build needs."""
     missing_dependencies: tuple[str, ...] = ()
     """The build dependencies that are not installed on the build node."""
+    check: PackageCheck | None = None
+    """Whether the build node can install the missing dependencies. None if it was not asked."""
+
+    @property
+    def disabled_repositories(self) -> tuple[str, ...]:
+        """The repositories that the build enables on the build node."""
+        return self.check.disabled_repositories if self.check else ()
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -130,6 +138,7 @@ class PlatformPlan:
             "could_serve": {name: list(packages) for name, packages in self.available_from_distribution.items()},
             "packages": list(self.build_dependencies),
             "missing": list(self.missing_dependencies),
+            "repositories": list(self.disabled_repositories),
         }
 
 
@@ -168,9 +177,7 @@ class BuildResult:
 
 def platform_of(facts: NodeFacts) -> Platform:
     """Return the platform of a node. For RHEL and its rebuilds, only the major version is significant."""
-    version = facts.os.version
-    if facts.os.family == "rhel":
-        version = version.split(".")[0]
+    version = facts.os.major if facts.os.family == "rhel" else facts.os.version
     return Platform(facts.os.id, version, facts.os.arch, facts.service_manager is not ServiceManager.SYSV)
 
 
@@ -236,7 +243,15 @@ def _plan_platform(
         for release in releases
         if (suitable := _distribution_packages(release.component, facts.os, offers))
     }
-    from_distribution = offered if options.use_distribution else {}
+    # A built RPM of libqb replaces the one that the distribution's Pacemaker and SBD require. On RHEL 8, the soname
+    # differs. That build also needs doxygen, which SLES 16 lacks.
+    own = {release.component for release in options.own_releases}
+    keeps_libqb = package_format == "rpm" and "libqb" not in own
+    from_distribution = {
+        component: names
+        for component, names in offered.items()
+        if options.use_distribution or (component == "libqb" and keeps_libqb)
+    }
     build = tuple(release for release in releases if release.component not in from_distribution)
     dependencies = {*required_packages(build, package_format, facts.os, systemd=platform.systemd)}
     dependencies |= {package for component in from_distribution for package in from_distribution[component]}
@@ -247,7 +262,7 @@ def _plan_platform(
         package_format=package_format,
         releases=build,
         from_distribution=from_distribution,
-        available_from_distribution={} if options.use_distribution else offered,
+        available_from_distribution={name: offered[name] for name in offered if name not in from_distribution},
         build_dependencies=tuple(sorted(dependencies)),
         missing_dependencies=tuple(sorted(dependencies - set(installed))),
     )
@@ -304,10 +319,11 @@ def _offer_query(os: Os, names: Sequence[str]) -> str:
     """Return a command that prints the newest version of each package in the repositories of an RPM-based system."""
     version = "%{name} %{version}-%{release}"
     if os.package_tool == "zypper":
-        return command("zypper", "-q", "info", *names)
+        return "LC_ALL=C " + command("zypper", "--non-interactive", "-q", "info", *names)
     if os.package_tool == "yum":
         return command("repoquery", "--qf", version, *names)
-    return with_repository("dnf", dnf("dnf", "-q", "repoquery", "--latest-limit=1", "--qf", version + "\\n", *names))
+    query = dnf("dnf", "-q", "repoquery", "--latest-limit=1", "--qf", version + "\\n", *names)
+    return with_repository("dnf", query, PackageUse.BUILD)
 
 
 _PAIR = re.compile(r"^(\S+) (\S+)$", re.MULTILINE)

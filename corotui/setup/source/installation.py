@@ -12,25 +12,27 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from corotui.cluster.commands import ServiceManager, quote
+from corotui.cluster.commands import ServiceManager, quote, restore_labels
 from corotui.cluster.events import EventSink, ProgressState, StepChanged
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.constants import CONF_DIR, STATE_DIR
 from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_optional, replace_file
 from corotui.errors import CommandError, CorotuiError, FileError, UntrustedFileError, WorkError
+from corotui.setup.prerequisites.distributions import advice_for
+from corotui.setup.prerequisites.package_errors import error_summary
+from corotui.setup.prerequisites.rpm_repositories import enable_repositories
 from corotui.setup.source.package_managers import (
     FOLDER,
     TRANSACTION_TIMEOUT,
     PackageManager,
-    error_summary,
     package_manager_for,
     run_detached,
 )
 from corotui.setup.source.package_store import NO_NODE_CHANGED, Package, PackageStore, checked_packages, send_packages
 from corotui.ssh.fanout import on_each, run_to_safe_point
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts, PackageUse
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,6 +162,7 @@ COMPLETE_INSTALLATION = (
     "; ".join(f"[ -d {path} ] || install -d -m {mode} {path}" for path, mode in DIRECTORIES)
     # Removing Debian's package disables its init script, and dpkg gives that mode to the script that replaces it.
     + "; [ ! -f /etc/init.d/corosync ] || chmod 0755 /etc/init.d/corosync"
+    + f"; {restore_labels(' '.join(path for path, _ in DIRECTORIES))}"
     + "; ldconfig; systemctl daemon-reload 2>/dev/null; :"
 )
 """A shell command that completes the installation of the built packages.
@@ -298,8 +301,8 @@ class NodeInstallation:
         )
         self.baselines.save(self.baseline)
 
-    async def install_tools(self, names: Sequence[str]) -> None:
-        """Install the build dependencies on the build node."""
+    async def install_tools(self, names: Sequence[str], repositories: Sequence[str] = ()) -> None:
+        """Enable the repositories, and install the build dependencies on the build node."""
         if not names:
             self.report_step(TOOLS, ProgressState.SKIPPED, "already installed")
             return
@@ -307,12 +310,12 @@ class NodeInstallation:
         listed = " ".join(names)
         with self._step(TOOLS, f"{count}: {listed}", done=count, limit=TRANSACTION_TIMEOUT):
             await self.save_baseline()
+            lines = (*enable_repositories(self.facts.os.package_tool, repositories), self.manager.install_tools(names))
             try:
-                await self._run_transaction(self.manager.install_tools(names))
+                await self._run_transaction(" && ".join(f"{{ {line}; }}" for line in lines))
             except CommandError as failed:
-                next_step = f"Install these packages on the node, then try again: {listed}."
-                if self.package_format == "rpm":
-                    next_step += " On RHEL and its rebuilds, some of them are in the crb repository."
+                advice = advice_for(self.facts.os, PackageUse.BUILD)
+                next_step = f"Install these packages on the node, then try again: {listed}. {advice}"
                 raise WorkError(
                     f"Could not install the build dependencies: {error_summary(failed.output)}",
                     node=self.node,

@@ -1,4 +1,4 @@
-"""Build the command lines that install and remove packages, and summarize package manager errors.
+"""Build the command lines that install and remove packages.
 
 A package manager must not be interrupted, so its commands run to completion even if the connection is lost.
 """
@@ -9,14 +9,18 @@ import secrets
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from corotui.cluster.commands import command, quote
-from corotui.cluster.phrasing import excerpt
-from corotui.cluster.text import lines_of
+from corotui.cluster.commands import command, quote, restore_labels
 from corotui.setup.prerequisites.packages import update_apt, zypper
-from corotui.setup.prerequisites.rpm_repositories import dnf, select_repository, with_repository
+from corotui.setup.prerequisites.rpm_repositories import (
+    dnf,
+    dry_run,
+    list_available,
+    select_repository,
+    with_repository,
+)
 from corotui.ssh.fanout import run_to_safe_point
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.model import Os
+from corotui.stack.facts.model import Os, PackageUse
 
 PREFIX_STATE_FOLDER = "/var/lib/corotui/prefix"  # holds COMPONENT.files and COMPONENT.mark for prefix installations
 
@@ -106,13 +110,10 @@ class Dnf:
         return f"{query} 2>/dev/null | grep -v ' is not installed'; :"
 
     def install_tools(self, packages: Sequence[str]) -> str:
-        return with_repository(self._tool, self._run("install", *packages))
+        return with_repository(self._tool, self._run("install", *packages), PackageUse.BUILD)
 
     def dry_run(self, files: Sequence[str]) -> str:
-        # With --assumeno, the exit code is 1 whether or not the transaction is possible, so check the output.
-        line = with_repository(self._tool, f"LC_ALL=C {dnf(self._tool, '--assumeno', 'install', *files)}")
-        accepted_output = quote("Operation aborted\\|Exiting on user command\\|Nothing to do")
-        return f'out=$( {line} 2>&1); code=$?; echo "$out"; [ $code = 0 ] || echo "$out" | grep -q {accepted_output}'
+        return with_repository(self._tool, dry_run(self._tool, command("install", *files)))
 
     def install(self, files: Sequence[str]) -> str:
         # `install` skips a different build of the same version, and an older version.
@@ -153,8 +154,29 @@ class Dnf:
         download = f'{self._run("-q")} "$action" --downloadonly "{folder}=$folder" "$@"'
         return f"{select_repository(self._tool)}\ndownload_rpms() {{ folder=$1 action=$2; shift 2; {download}; }}\n"
 
+    def list_function(self, *, refresh: bool) -> str:
+        """Return shell lines that define `list_rpms NAME...`, which prints "NAME.ARCH VERSION", the oldest first.
+
+        The function fails if a repository cannot be read.
+        """
+        options = ("--setopt=*.metadata_expire=0",) if refresh else ()
+        listing = f"LC_ALL=C {dnf(self._tool, '-q', *options)} {list_available(self._tool)}"
+        return f'{select_repository(self._tool, required=True)}\nlist_rpms() {{ {listing} "$@"; }}\n'
+
     def _run(self, *words: str) -> str:
         return dnf(self._tool, "-y", *words)
+
+
+# `search` prints the newest version first, and exits with 104 if it finds none. It also lists an installed version that
+# no repository has.
+_LIST_WITH_ZYPPER = r"""list_rpms() (
+    export LC_ALL=C ZYPP_LOCK_TIMEOUT=120
+    REFRESH || exit
+    listed=$(zypper --non-interactive --quiet --table-style 0 search --details --match-exact --type package "$@") ||
+        [ $? = 104 ] || exit
+    printf '%s\n' "$listed" | tr -d ' ' | awk -F '|' '$3 == "package" && $6 !~ /^[(]/ { print $2 "." $5, $4 }' | tac
+)
+"""
 
 
 class Zypper:
@@ -164,6 +186,7 @@ class Zypper:
     # Repository packages are still verified. --force is needed to downgrade a package or change its vendor, because
     # the built packages have the same names as the distribution's.
     _INSTALL = ("install", "--force", "--no-recommends", "--allow-unsigned-rpm")
+    _EXACTLY = ("install", "--oldpackage", "--no-recommends")
 
     def list_installed(self) -> str:
         return Dnf("").list_installed()
@@ -186,6 +209,25 @@ class Zypper:
         if words:
             lines.append(zypper("install", "--oldpackage", *words))
         return " && ".join(f"{{ {line}; }}" for line in lines) or ":"
+
+    def install_exactly(self, packages: Sequence[str]) -> str:
+        """See `Dnf.install_exactly`."""
+        return zypper(*self._EXACTLY, *packages)
+
+    def download(self, packages: Sequence[str]) -> str:
+        """See `Dnf.download`."""
+        return zypper(*self._EXACTLY, "--download-only", *packages)
+
+    def download_function(self) -> str:
+        """See `Dnf.download_function`. --force also selects an installed version."""
+        words = command("install", "--force", "--no-recommends", "--download-only")
+        download = zypper("--quiet", more=f'--pkg-cache-dir "$folder/cache" {words} "$@"')
+        collect = """find "$folder/cache" -name '*.rpm' -exec mv -t "$folder" {} + && rm -r "$folder/cache" """
+        return f"download_rpms() {{ folder=$1; shift 2; {{ {download}; }} && {collect}; }}\n"
+
+    def list_function(self, *, refresh: bool) -> str:
+        """See `Dnf.list_function`."""
+        return _LIST_WITH_ZYPPER.replace("REFRESH", "zypper --non-interactive --quiet refresh" if refresh else ":")
 
 
 class Prefix:
@@ -222,6 +264,7 @@ class Prefix:
                 f"touch {listed} && grep -v '/$' {listed} | grep -vxFf {new} | while read -r p; do rm -f \"$p\"; done",
                 f"mv {new} {listed}",
                 f"tar -xzf {quote(file)} -C / --no-same-owner --no-overwrite-dir",
+                restore_labels(f"-f {listed}"),
                 f"echo {quote(mark)} > {quote(f'{PREFIX_STATE_FOLDER}/{component}.mark')}",
             ]
         lines += ["echo /usr/local/lib > /etc/ld.so.conf.d/corotui.conf", "ldconfig"]
@@ -249,9 +292,14 @@ def package_manager_for(os: Os, form: str) -> PackageManager:
         return Apt()
     if form != "rpm":
         return Prefix()
-    if os.package_tool == "zypper":
+    return rpm_manager(os.package_tool)
+
+
+def rpm_manager(tool: str) -> Dnf | Zypper:
+    """Return the package manager of an RPM-based system, by its `Os.package_tool`."""
+    if tool == "zypper":
         return Zypper()
-    return Dnf("yum" if os.package_tool == "yum" else "dnf")
+    return Dnf("yum" if tool == "yum" else "dnf")
 
 
 def _prefix_names(file: str) -> tuple[str, str]:
@@ -259,28 +307,6 @@ def _prefix_names(file: str) -> tuple[str, str]:
     stem = file.rsplit("/", 1)[-1].removesuffix(".tar.gz")
     rest, _, key = stem.rpartition("-")
     return rest.rpartition("-")[0], key
-
-
-_REASONS = ("E:", "Error", "error:", "Problem", "dpkg: error", "No space")
-"""Prefixes of the lines in which a package manager reports why it failed."""
-
-_UNMET = ("Depends:", "nothing provides", "o space left", "is not signed")
-"""Substrings that mark package manager output about a missing dependency or a rejected package.
-
-Matching lines are listed first in an error summary.
-"""
-
-_MAX_SENTENCES = 4
-_MAX_CHARACTERS = 600
-
-
-def error_summary(text: str) -> str:
-    """Return the package manager's error lines, or else its last three lines, in at most 600 characters."""
-    lines = [line.strip() for line in lines_of(text) if line.strip()]
-    reasons = [line for line in lines if line.startswith(_REASONS)]
-    unmet = [line for line in lines if any(phrase in line for phrase in _UNMET)]
-    sentences = list(dict.fromkeys([*unmet, *reasons]))[:_MAX_SENTENCES] or lines[-3:]
-    return excerpt(" ".join(sentences), _MAX_CHARACTERS) or "the package manager printed no reason."
 
 
 FOLDER = "/var/lib/corotui"

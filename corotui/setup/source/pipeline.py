@@ -5,13 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
+from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, Note, ProgressState, StepAdvanced, StepChanged, ignore_event
+from corotui.cluster.finding import Finding
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.setup.prerequisites.build_node import unsigned_findings
+from corotui.setup.prerequisites.package_checks import check_packages, unavailable
 from corotui.setup.source import build_user
 from corotui.setup.source.archives import ByteCounter, fetch_all
 from corotui.setup.source.build_plan import (
@@ -28,7 +33,7 @@ from corotui.setup.source.recipe import job_keys, make_jobs
 from corotui.setup.source.releases import BuildOptions, Release, options_from_cluster, read_manifest, select_releases
 from corotui.ssh.fanout import Shells, gather_or_raise
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.model import NodeFacts
+from corotui.stack.facts.model import NodeFacts, PackageUse
 
 ARCHIVES = "archives"
 
@@ -50,6 +55,7 @@ async def build_all(
     store = package_store_of(directory)
     baselines = baseline_store_of(directory)
     pending = unbuilt_platforms(plan, store)
+    refuse_unavailable(pending, facts)
     archives = await _fetch(plan.releases if pending else (), options, report)
     builders = {
         target.build_node: NodeInstallation(
@@ -60,7 +66,7 @@ async def build_all(
 
     async def build(target: PlatformPlan) -> None:
         node = builders[target.build_node]
-        await node.install_tools(target.missing_dependencies)
+        await node.install_tools(target.missing_dependencies, target.disabled_repositories)
         account = await build_user.ensure_build_user(node.shell)
         logs = directory.make_state_dir() / "source" / "logs"
         builder = Builder(node.shell, node.facts.os, account, logs, report, archives, options.mirror)
@@ -108,7 +114,30 @@ async def make_build_plan(
         ]
     )
     packages = {target.build_node: answer for target, answer in zip(platforms, answers, strict=True)}
-    return plan_from_facts(facts, releases, options, packages)
+    plan = plan_from_facts(facts, releases, options, packages)
+
+    async def checked(target: PlatformPlan) -> PlatformPlan:
+        if not target.missing_dependencies:
+            return target
+        node = target.build_node
+        words = command(*target.missing_dependencies)
+        check = await check_packages(shells[node], facts[node].os, PackageUse.BUILD, "the build dependencies", words)
+        return replace(target, check=check)
+
+    return replace(plan, platforms=tuple(await gather_or_raise([checked(target) for target in plan.platforms])))
+
+
+def refuse_unavailable(targets: Sequence[PlatformPlan], facts: Mapping[str, NodeFacts]) -> None:
+    """Raise RefusedError if a build node cannot install its dependencies."""
+    for target in targets:
+        if target.check is not None and target.check.can_install is False:
+            raise refusal_of(unavailable(facts[target.build_node], target.check))
+
+
+def refusal_of(finding: Finding) -> RefusedError:
+    """Return the error for a finding that prevents an installation."""
+    what = " ".join((finding.what, *(evidence.text for evidence in finding.evidence)))
+    return RefusedError(what, next_step=finding.remedies[0].manual, codes=(finding.code,))
 
 
 def _report_plan(plan: BuildPlan, report: EventSink) -> None:
@@ -121,6 +150,8 @@ def _report_plan(plan: BuildPlan, report: EventSink) -> None:
         libraries = [f"{name} ({' '.join(packages)})" for name, packages in target.from_distribution.items()]
         if libraries:
             text += f" Using distribution packages for {', '.join(libraries)}."
+        if target.disabled_repositories:
+            text += f" Enabling the repositories {', '.join(target.disabled_repositories)}."
         report(Note(text=text, node=target.build_node))
 
 
@@ -169,6 +200,8 @@ async def install(
     """
     connected = _connected(shells, facts)
     refuse_if_corosync_running({name: node for name, node in facts.items() if name not in may_stop})
+    for finding in unsigned_findings(facts):
+        raise refusal_of(finding)
     built = await build_all(connected, facts, directory, report, options or options_from_cluster(cluster))
     version = next(release.version for release in built.plan.releases if release.component == "corosync")
     installations = [

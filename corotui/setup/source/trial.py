@@ -8,7 +8,7 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import RefusedError
 from corotui.setup.source.build_plan import upstream_version
-from corotui.setup.source.package_managers import Dnf
+from corotui.setup.source.package_managers import rpm_manager
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.messages.explain import explain_line
@@ -80,7 +80,7 @@ esac
 """Arguments: TOOL PACKAGE... Tests the node's corosync.conf with the new corosync, without installing it.
 
 Each PACKAGE is a name with a version, or a file. Exits with 8 if the node could not join the cluster, with 9 if the new
-corosync is broken, and with 7 if the test could not be run. For dnf and yum, `Dnf.download_function` must precede it.
+corosync is broken, and with 7 if the test could not be run. For RPMs, `download_function` must precede it.
 """
 
 
@@ -89,7 +89,7 @@ async def check_new_corosync(shell: Shell, tool: str, version: str, packages: Se
 
     Raises RefusedError if it cannot run on the node or rejects the configuration.
     """
-    result = await _TRY.run(shell, tool, *packages, head="" if tool == "apt" else Dnf(tool).download_function())
+    result = await _TRY.run(shell, tool, *packages, head="" if tool == "apt" else rpm_manager(tool).download_function())
     if result.ok:
         return ""
     lines = causal_lines(lines_of(result.text))

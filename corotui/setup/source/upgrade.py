@@ -16,9 +16,10 @@ from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import CommandError, RefusedError, WorkError
+from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.source.build_plan import PlatformPlan, plan_from_facts
 from corotui.setup.source.installation import COMPLETE_INSTALLATION, SENT
-from corotui.setup.source.package_managers import FOLDER, TRANSACTION_TIMEOUT, Apt, Dnf, error_summary, run_detached
+from corotui.setup.source.package_managers import FOLDER, TRANSACTION_TIMEOUT, Apt, rpm_manager, run_detached
 from corotui.setup.source.package_store import Package, PackageStore, checked_packages, send_packages
 from corotui.setup.source.recipe import job_keys, package_name
 from corotui.setup.source.releases import Release, options_from_cluster, read_manifest, select_releases
@@ -252,7 +253,7 @@ class PackageSwap:
         if self.tool == "apt":
             line = self._masked(Apt().install(self._install_arguments))
             return checked_packages(self.built, SENT, line) if self.built else line
-        return Dnf(self.tool).install_exactly(self._install_arguments)
+        return rpm_manager(self.tool).install_exactly(self._install_arguments)
 
     @property
     def rollback_line(self) -> str:
@@ -262,7 +263,7 @@ class PackageSwap:
         # rpm needs no repository. The old dependencies are left out if they do not fit the other installed packages.
         # Earlier corotui releases saved no RPMs, so the recovery of their upgrades needs the repositories.
         rpm = f"rpm -U --oldpackage --replacepkgs {KEPT}/*.rpm"
-        from_repositories = Dnf(self.tool).install_exactly(self._old_rpms)
+        from_repositories = rpm_manager(self.tool).install_exactly(self._old_rpms)
         return (
             f"if {self._has_old_rpms}; then :; elif [ -d {KEPT} ]; then {rpm} {KEPT}/dependencies/*.rpm 2>/dev/null || "
             f"{rpm}; else {from_repositories}; fi"
@@ -307,7 +308,7 @@ class PackageSwap:
         return await check_new_corosync(shell, self.tool, self.after, self._install_arguments)
 
     async def _prepare_rpm(self, shell: Shell) -> None:
-        manager = Dnf(self.tool)
+        manager = rpm_manager(self.tool)
         await self._run_preparation(shell, manager.dry_run(self._install_arguments))
         if self.has_rollback:
             old = " ".join(self._old_rpms)

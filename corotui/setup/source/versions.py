@@ -8,16 +8,16 @@ from dataclasses import dataclass, field
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.version import Version, version_or_none
 from corotui.errors import RefusedError, WorkError
+from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.prerequisites.packages import update_apt
-from corotui.setup.prerequisites.rpm_repositories import dnf, list_available, select_repository
 from corotui.setup.source.build_plan import upstream_version
-from corotui.setup.source.package_managers import TRANSACTION_TIMEOUT, error_summary
+from corotui.setup.source.package_managers import TRANSACTION_TIMEOUT, rpm_manager
 from corotui.setup.source.trial import check_new_corosync
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts
 
-TOOLS = ("apt", "dnf", "yum")
+TOOLS = ("apt", "dnf", "yum", "zypper")
 """The package managers that support an upgrade."""
 
 # ${source:Package} selects corosync's own libraries, which have its version and are upgraded with it.
@@ -138,11 +138,8 @@ async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
 
 
 async def _query_rpm(shell: Shell, tool: str, *, refresh: bool) -> PackageVersions:
-    """Return the versions on a node with dnf or yum. Raises WorkError if a repository cannot be read."""
-    options = ("--setopt=*.metadata_expire=0",) if refresh else ()
-    listing = f"LC_ALL=C {dnf(tool, '-q', *options)} {list_available(tool)}"
-    head = f'{select_repository(tool, required=True)}\nlist_rpms() {{ {listing} "$@"; }}\n'
-    result = await _QUERY_RPM.run(shell, head=head)
+    """Return the versions on a node with RPM packages. Raises WorkError if a repository cannot be read."""
+    result = await _QUERY_RPM.run(shell, head=rpm_manager(tool).list_function(refresh=refresh))
     if not result.ok:
         raise WorkError(
             f"Could not query the package repositories: {error_summary(result.error_text)}",

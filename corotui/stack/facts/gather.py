@@ -92,6 +92,7 @@ def parse_facts(
         managers=tuple(dict.fromkeys(name for name in text("managers").split() if name in MANAGERS)),
         pmxcfs=parse_pmxcfs(text("pmxcfs")),
         proxmox_conf=_shared_conf(text("shared-conf")),
+        signature_rule="localpkg_gpgcheck" if text("signature-rule").strip() else "",
         selinux=text("selinux").strip(),
         directories=directories,
         left_out=left_out,

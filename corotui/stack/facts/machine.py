@@ -20,6 +20,7 @@ _FAMILIES |= dict.fromkeys(("rhel", "centos", "fedora", "rocky", "almalinux", "o
 _OLD_NAMES = {"red": "rhel", "amazon": "amzn", "oracle": "ol", "suse": "sles"}
 """Maps the first word of a legacy release file to the os-release ID, for systems on which the two differ."""
 _PACKAGE_TOOLS = {"apt-get": "apt", "zypper": "zypper", "dnf": "dnf", "yum": "yum"}
+_TOOLS_OF_FAMILY = {"debian": ("apt",), "rhel": ("dnf", "yum"), "suse": ("zypper",)}
 
 
 def key_values(text: str) -> Iterator[tuple[str, str]]:
@@ -35,7 +36,6 @@ def operating_system(release: str, *, machine: str = "", kernel: str = "", progr
 
     A legacy file contains a line such as "CentOS release 6.10 (Final)". Debian's contains only the version.
     """
-    tool = next((name for program, name in _PACKAGE_TOOLS.items() if program in programs), "")
     words = {
         key: value.strip("\"' ") for key, value in re.findall(r"^os-release[: ](\w+)=(.*)$", release, re.MULTILINE)
     }
@@ -51,10 +51,17 @@ def operating_system(release: str, *, machine: str = "", kernel: str = "", progr
         name = f"Debian {version}"
         os_id = "debian"
     else:
-        return Os("", package_tool=tool, arch=machine, kernel=kernel)
+        return Os("", package_tool=_package_tool("", programs), arch=machine, kernel=kernel)
     likes = (os_id, os_id.partition("-")[0], *words.get("ID_LIKE", "").lower().split())
     family = next((_FAMILIES[like] for like in likes if like in _FAMILIES), "")
-    return Os(os_id, version, name, family, tool, machine, kernel)
+    return Os(os_id, version, name, family, _package_tool(family, programs), machine, kernel)
+
+
+def _package_tool(family: str, programs: Sequence[str]) -> str:
+    """Return the family's own package manager, or else any. The others can be installed too, to build images."""
+    installed = [name for program, name in _PACKAGE_TOOLS.items() if program in programs]
+    own = [name for name in installed if name in _TOOLS_OF_FAMILY.get(family, ())]
+    return next(iter(own + installed), "")
 
 
 def file(path: str, text: str) -> File | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
+from enum import StrEnum
 from functools import lru_cache
 from ipaddress import (
     IPv4Address,
@@ -199,6 +200,11 @@ class Os:
     """Kernel release as `uname -r` prints it."""
 
     @property
+    def major(self) -> str:
+        """The major release, such as "9"."""
+        return self.version.partition(".")[0]
+
+    @property
     def short_name(self) -> str:
         """The name without its details, such as "Debian 12"."""
         return re.sub(r"\s*\(.*\)|GNU/Linux ", "", self.name)
@@ -320,6 +326,29 @@ class Clock:
     """True if the node reports a synchronized clock. None if unknown."""
 
 
+class PackageUse(StrEnum):
+    """What packages are installed for."""
+
+    CLUSTER = "cluster"
+    BUILD = "build"
+    AGENT = "agent"
+
+
+@dataclass(frozen=True, slots=True)
+class PackageCheck:
+    """The result of an installation that the node's package manager ran as a dry run."""
+
+    use: PackageUse
+    subject: str
+    """The packages as words of a sentence, such as "corosync and Pacemaker"."""
+    can_install: bool | None
+    """None if the package manager gave no answer."""
+    reason: str = ""
+    """The package manager's error."""
+    disabled_repositories: tuple[str, ...] = ()
+    """The IDs of the repositories that the installation needs, and has to enable."""
+
+
 @dataclass(frozen=True, slots=True)
 class NodeFacts:
     """Everything collected from a node in one round trip."""
@@ -386,6 +415,15 @@ class NodeFacts:
     """One message for each tool that timed out. The output of these tools is missing from the facts."""
     left_out: tuple[str, ...] = ()
     """One message for each output that exceeded the size limit and was truncated."""
+    signature_rule: str = ""
+    """The setting that makes the package manager reject unsigned files, or ""."""
+    package_checks: tuple[PackageCheck, ...] | None = None
+    """Whether the node can install what it lacks. None until a separate, slower query has checked that."""
+
+    def disabled_repositories(self, use: PackageUse | None) -> tuple[str, ...]:
+        """Return the repositories that an installation for this use has to enable."""
+        checks = [check for check in self.package_checks or () if check.use is use]
+        return tuple(repository for check in checks for repository in check.disabled_repositories)
 
     def addresses(self) -> tuple[tuple[Interface, Address], ...]:
         """Return an (interface, address) pair for each of the node's addresses, except loopback addresses.

@@ -40,6 +40,13 @@ packages() {
     limit 8 rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE} rpm\n' $packages
 }
 
+# The DISA STIG for RHEL requires localpkg_gpgcheck.
+signature_rule() {
+    have dnf || have yum || return 0
+    grep -qsiE '^localpkg_gpgcheck *= *(1|true|yes|on)' "$ETC/dnf/dnf.conf" "$ETC/yum.conf" "$ETC"/dnf/libdnf5.conf.d/*.conf &&
+        echo localpkg_gpgcheck
+}
+
 version() {
     path=$(command -v corosync) || return
     echo "path $path"
@@ -314,6 +321,7 @@ section who who
 section release release
 section programs programs
 section packages packages
+section signature-rule signature_rule
 section version version
 section service service_state
 section processes processes

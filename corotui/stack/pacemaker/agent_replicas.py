@@ -21,6 +21,18 @@ def is_scale_out(cib: Cib, resource: Resource) -> bool:
     return max(len(resource.nodes), configured) > 2
 
 
+def lacks_hana_hook(cib: Cib, resource: Resource) -> bool:
+    """True for SAP HANA whose hook has never reported. A lost synchronization then shows only at the next monitor."""
+    if traits_of(resource.agent).software is not Software.HANA or resource.is_scale_out:
+        return False
+    prefix = f"{_hana_prefix(cib, resource)}_site_srHook_"
+    return not any(name.startswith(prefix) for name in cib.options)
+
+
+def _hana_prefix(cib: Cib, resource: Resource) -> str:
+    return f"hana_{cib.config(resource.name).parameters.get('SID', '').lower()}"
+
+
 def runs_server(resource: Resource, node: str) -> bool:
     """False for a member of Galera that is not promoted. Its promotion starts the server and copies the data."""
     return traits_of(resource.agent).software is not Software.GALERA or node in resource.promoted
@@ -86,7 +98,7 @@ def _galera(resource: Resource, node: str, rating: Rating) -> Replica:
 
 def _hana(cib: Cib, resource: Resource, node: str, rating: Rating) -> Replica:
     """As `get_SRHOOK` in SAPHanaSR does, prefer the report of HANA's hook to the agent's own poll."""
-    prefix = f"hana_{cib.config(resource.name).parameters.get('SID', '').lower()}"
+    prefix = _hana_prefix(cib, resource)
     attributes = cib.attributes.get(node, {})
     site = attributes.get(f"{prefix}_site", "")
     status = cib.options.get(f"{prefix}_site_srHook_{site}", "").upper()

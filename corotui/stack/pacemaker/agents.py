@@ -162,8 +162,10 @@ _DATA_AGENTS = regex(
 """The agents and systemd units of storage, virtual machines and databases."""
 
 PING_AGENTS = ("ocf:pacemaker:ping", "ocf:heartbeat:pingd")
-AGENT_PARAMETERS = frozenset({"AUTOMATED_REGISTER", "SID", "rep_mode", "adjust_master_score", "tmpdir", "master_ip"})
-"""The parameters that the table refers to."""
+AGENT_PARAMETERS = frozenset(
+    {"AUTOMATED_REGISTER", "SID", "IS_ERS", "InstanceName", "rep_mode", "adjust_master_score", "tmpdir", "master_ip"}
+)
+"""The parameters that the table and the review refer to."""
 
 
 def traits_of(agent: str) -> AgentTraits:

@@ -154,6 +154,8 @@ class Cib:
     """The tickets that booth manages."""
     orders: tuple[ActionOrder, ...] = ()
     """All order constraints, including the optional ones and those that order a stop or a demotion."""
+    standby_followers: tuple[str, ...] = ()
+    """The resources and groups that are colocated with an unpromoted instance."""
 
     @property
     def relies_on_watchdog(self) -> bool:

@@ -145,12 +145,21 @@ def _ordered_actions(constraint: ET.Element) -> Iterator[tuple[tuple[str, str], 
 def read_dependencies(root: ET.Element, aliases: Aliases) -> Iterator[Dependency]:
     """Yield the mandatory order constraints, and the colocations that are mandatory or have a positive score."""
     for element in root.iterfind("configuration/constraints/*"):
-        is_mandatory = element.tag == "rsc_order" or abs(parse_score(element.get("score", ""))) == INFINITY
+        score = parse_score(element.get("score", ""))
+        is_mandatory = element.tag == "rsc_order" or abs(score) == INFINITY
         for relation in _relations(element):
             dependents = aliases.get(relation.dependent, [relation.dependent])[:_MAX_SET]
             needed = aliases.get(relation.needed, [relation.needed])[:_MAX_SET]
             for dependent, other in product(dependents, needed):
-                yield replace(relation, dependent=dependent, needed=other, is_mandatory=is_mandatory)
+                yield replace(relation, dependent=dependent, needed=other, is_mandatory=is_mandatory, score=score)
+
+
+def read_standby_followers(root: ET.Element) -> Iterator[str]:
+    """Yield the resources that a colocation draws to an unpromoted instance, such as an address for reading."""
+    for element in root.iterfind("configuration/constraints/rsc_colocation"):
+        is_with_standby = element.get("with-rsc-role", "").lower() in UNPROMOTED_ROLES
+        if is_with_standby and parse_score(element.get("score", "")) > 0:
+            yield attribute_of(element, "rsc")
 
 
 def _relations(element: ET.Element) -> Iterator[Dependency]:

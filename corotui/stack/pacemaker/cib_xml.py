@@ -22,6 +22,7 @@ from corotui.stack.pacemaker.cib_constraints import (
     read_dependencies,
     read_locations,
     read_orders,
+    read_standby_followers,
     read_tickets,
 )
 from corotui.stack.pacemaker.cib_history import (
@@ -175,6 +176,7 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
         probes_everywhere=_probes_everywhere(root, options),
         dependencies=tuple(relation for relation in relations if relation.is_mandatory),
         preferences=tuple(relation for relation in relations if not relation.is_mandatory),
+        standby_followers=tuple(read_standby_followers(root)),
         orders=tuple(read_orders(root, aliases)),
         node_parameters=_node_parameters(others, nodes),
         attributes={node: _placement_attributes(values, in_rules) for node, values in attributes.items()},

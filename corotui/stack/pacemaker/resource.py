@@ -88,6 +88,8 @@ class Resource:
     """True for SAP HANA with several nodes in each site, whose takeover corotui cannot predict."""
     is_monitored: bool = True
     """False if the CIB has no enabled monitor action for the resource, or for its promoted instance."""
+    is_misplaced: bool = False
+    """True for an address that is running, but not on a node on which its service is promoted."""
 
     @property
     def is_fence_device(self) -> bool:

@@ -108,6 +108,8 @@ class Dependency:
     """True if the relation applies only to the promotion of `dependent`."""
     is_mandatory: bool = True
     """False for a colocation with a finite, positive score."""
+    score: int = field(default=0, compare=False)
+    """The score of a colocation. 0 in older reports."""
 
 
 @dataclass(frozen=True, slots=True)

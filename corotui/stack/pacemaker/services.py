@@ -52,6 +52,11 @@ class PacemakerService:
         return self.state is ServiceState.DOWN and self.main.needs_promotion
 
     @property
+    def misplaced(self) -> tuple[Resource, ...]:
+        """The addresses that are running on another node than the primary."""
+        return tuple(resource for resource in self.resources if resource.is_misplaced)
+
+    @property
     def lacks_successor(self) -> bool:
         """True if the service works, but no other node could take over."""
         return self.is_working and any(item.lacks_successor and item.is_probed for item in self.resources)
@@ -91,6 +96,8 @@ def find_services(resources: Iterable[Resource], *, stops_all: bool = False) -> 
 
 def resource_state(resource: Resource) -> ServiceState:
     """Return the state of a service that consists of only this resource."""
+    if resource.is_misplaced:
+        return ServiceState.DOWN
     if resource.is_serving:
         is_impaired = resource.failed or resource.blocked or resource.lacks_instance or resource.lacks_successor
         return ServiceState.DEGRADED if is_impaired else ServiceState.UP

@@ -14,6 +14,7 @@ from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import one_line, parse_int
 from corotui.patterns import regex
+from corotui.stack.pacemaker.addresses import with_misplaced_addresses
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.service_names import with_service_names
@@ -73,6 +74,7 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
     state = with_service_names(state, cib)
     state = with_probe_states(state, history, copy)
     state = with_dependencies(state, cib)
+    state = with_misplaced_addresses(state, cib)
     return with_redundancy(state, cib)
 
 

@@ -45,7 +45,8 @@ node_secrets() {
 }
 
 connect() {
-    limit 8 python3 -I -c '
+    python=$(command -v python3) || python=/usr/libexec/platform-python # RHEL 8 has only that one
+    limit 8 "$python" -I -c '
 import errno, socket, sys
 try:
     socket.create_connection((sys.argv[1], int(sys.argv[2])), 3).close()

@@ -74,6 +74,12 @@ _WORDINGS = {
         "A parameter of {devices} is missing or not accepted",
         "Compare the parameters with the agent's manual page and the device's settings. With IPMI, try lanplus=1.",
     ),
+    PowerReason.REGION: _Wording(
+        "fence-parameters",
+        "The region of {devices} is missing or wrong, or {nodes} cannot reach its API",
+        "Set the region of the instances, such as region=eu-west-1, and not their availability zone. A private subnet "
+        "needs a NAT gateway or a VPC endpoint for EC2.",
+    ),
     PowerReason.AGENT_MISSING: _Wording(
         "fence-agent-missing", "{nodes} cannot find {agents}", "Install the package that contains {agents} on {nodes}."
     ),
@@ -129,6 +135,18 @@ _WORDINGS = {
         why="corotui stops after rejected logins, so that the account is not locked, and after ten minutes.",
     ),
 }
+_AWS_ROLE = (
+    "Attach an instance role that allows ec2:DescribeInstances, ec2:StopInstances and ec2:StartInstances. The agent "
+    "prints the same error for wrong keys and for a missing permission. See `corotui man ec2`."
+)
+_AGENT_ADVICE = {
+    ("fence_aws", PowerReason.CREDENTIALS): _AWS_ROLE,
+    ("fence_aws", PowerReason.PERMISSION): _AWS_ROLE,
+    ("fence_aws", PowerReason.PLUG): "Check the region and the account, and map each node to its instance ID.",
+    ("fence_aws", PowerReason.TIMEOUT): "Allow HTTPS to the EC2 API, through a NAT gateway or a VPC endpoint.",
+    ("fence_aws", PowerReason.TOOL_MISSING): "Install the package python3-boto3 on {nodes}.",
+}
+"""Replaces the general advice, which is about a device with an address and a password."""
 _UNUSED = {
     PowerReason.DISABLED: "It is disabled.",
     PowerReason.BANNED: "A constraint bans it from this node.",
@@ -159,7 +177,8 @@ def _finding(problem: PowerProblem) -> Finding:
     why = (wording.why or _FAILURE_EFFECT).format_map(fields)
     if problem.working_nodes:
         why += f" The same query succeeds from {_names(problem.working_nodes)}."
-    remedies = (Remedy("correct the fence device", manual=wording.advice.format_map(fields)),) if wording.advice else ()
+    advice = _AGENT_ADVICE.get((fields["agents"], problem.reason), wording.advice)
+    remedies = (Remedy("correct the fence device", manual=advice.format_map(fields)),) if advice else ()
     return Finding(
         problem.severity,
         wording.code,

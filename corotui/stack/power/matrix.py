@@ -39,6 +39,8 @@ class PowerReason(StrEnum):
     TLS = "tls"
     PLUG = "plug"
     PARAMETERS = "parameters"
+    REGION = "region"
+    """The cloud's region is not set, does not exist, or its API cannot be reached."""
     AGENT_MISSING = "agent-missing"
     TOOL_MISSING = "tool-missing"
     UNEXPLAINED = "unexplained"

@@ -174,7 +174,9 @@ class _MatrixRun:
         may_lack_plug = cell.state is PowerState.OFF or cell.reason in _POSSIBLY_PLUG
         if call.plug and can_list and may_lack_plug:
             reply = await self._list(cell.node, settings, listing)
-            if reply is not None and reply.exit_code == 0 and listed_plugs(reply) and not _lists(reply, call.plugs):
+            # Many agents list nothing. The list of a cloud's agent is empty if the region has no instance.
+            has_list = reply is not None and (listed_plugs(reply) or metadata.parameter("region"))
+            if reply is not None and reply.exit_code == 0 and has_list and not _lists(reply, call.plugs):
                 cell = _without_plug(replace(cell, state=PowerState.FAILED, reason=PowerReason.PLUG), reply)
         if check == "status" and cell.reason is PowerReason.PLUG:
             return replace(cell, state=PowerState.UNUSED, reason=PowerReason.NOT_LISTED)

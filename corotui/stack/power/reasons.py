@@ -14,6 +14,9 @@ from corotui.stack.power.runner import AgentReply, DevicePath
 _MESSAGES = (
     (PowerReason.TOOL_MISSING, r"not found or not accessible|no module named|unable to run |command not found"),
     (PowerReason.TOOL_MISSING, r"bad interpreter|error while loading shared libraries|importerror"),
+    (PowerReason.TOOL_MISSING, r"name 'boto3' is not defined"),  # fence_aws ignores the failed import
+    (PowerReason.REGION, r"incorrect region|must specify a region|region_name .* doesn't match|invalid endpoint"),
+    (PowerReason.CREDENTIALS, r"incorrect access key|unable to locate credentials|partial credentials"),
     (PowerReason.PARAMETERS, r"failed: you have to (enter|set)|failed: the value you have entered"),
     (PowerReason.PARAMETERS, r"no matching cipher suite|unsupported cipher suite|invalid \w+ algorithm"),
     (PowerReason.PARAMETERS, r"authentication type \w+ not supported|identity file .* does not exist"),

@@ -10,7 +10,7 @@ import pytest
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Install, InstallMethod
-from corotui.setup.prerequisites import packages
+from corotui.setup.prerequisites import build_node
 from corotui.setup.prerequisites.checks import findings
 from corotui.setup.prerequisites.corosync import is_installed
 from corotui.setup.prerequisites.node import findings as node_findings
@@ -262,13 +262,13 @@ def test_build_dependencies_are_required_only_on_build_node() -> None:
     ],
 )
 def test_build_package_names_depend_on_distribution(os: Os, names: tuple[str, ...]) -> None:
-    missing = packages.missing_packages(node(os=os, commands=(), packages={}))
+    missing = build_node.missing_packages(node(os=os, commands=(), packages={}))
     assert set(names) <= set(missing)
     assert {"gcc", "make", "tar", "xz", "cpio"} <= set(missing)
     there = node(
         os=os, commands=("gcc", "make", "pkg-config", "tar", "gzip", "xz", "cpio"), packages=dict.fromkeys(names, "1")
     )
-    assert set(packages.missing_packages(there)) <= {"glibc-devel", "zlib-devel"} - set(names)
+    assert set(build_node.missing_packages(there)) <= {"glibc-devel", "zlib-devel"} - set(names)
 
 
 def test_empty_node_list_produces_no_findings() -> None:

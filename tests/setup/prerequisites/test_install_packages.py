@@ -110,7 +110,8 @@ RHEL_7 = "rhel-ha-for-rhel-7-server"
 def package_tool(folder: Path, tool: str, listing: str, *, offers_corosync: bool = False) -> None:
     """Create a dnf or yum that prints `listing` as its repositories."""
     (folder / "repositories").write_text(listing)
-    cases = f"*repolist*) cat {folder}/repositories ;; *' list '*) exit {int(not offers_corosync)} ;;"
+    offer = "corosync.x86_64 3.1.7-1 mirror" if offers_corosync else ""
+    cases = f"*repolist*) cat {folder}/repositories ;; *' list '*) echo {offer} ;;"
     program(folder, tool, f'case "$*" in {cases} esac')
 
 

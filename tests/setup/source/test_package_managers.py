@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.prerequisites.rpm_repositories import OPTIONS
 from corotui.setup.source import package_managers
 from corotui.setup.source.package_managers import (
@@ -17,7 +18,6 @@ from corotui.setup.source.package_managers import (
     PackageManager,
     Prefix,
     Zypper,
-    error_summary,
     package_manager_for,
 )
 from corotui.stack.facts.model import Os

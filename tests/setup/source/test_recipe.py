@@ -10,7 +10,7 @@ import pytest
 
 from corotui.cluster.commands import ServiceManager
 from corotui.errors import RefusedError, UsageError
-from corotui.setup.prerequisites.packages import USE_PACKAGES
+from corotui.setup.prerequisites.build_node import USE_PACKAGES
 from corotui.setup.source.build_plan import (
     Platform,
     package_format_of,

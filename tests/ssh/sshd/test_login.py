@@ -370,6 +370,12 @@ async def test_failing_proxy_command_is_reported(factory: ConnectionFactory, com
         await factory.shell(Node("a", "db1"))
 
 
+async def test_error_of_a_proxy_command_is_quoted(factory: ConnectionFactory) -> None:
+    factory.config.write_text("Host db1\n  ProxyCommand sh -c 'echo Token has expired >&2; exit 255'\n")
+    with pytest.raises(NodeUnreachableError, match="Token has expired"):
+        await factory.shell(Node("a", "db1"))
+
+
 @pytest.mark.slow
 async def test_jump_host_without_forwarding_suggests_allow_tcp_forwarding(
     factory: ConnectionFactory, tmp_path: Path

@@ -39,7 +39,7 @@ _KERNEL_OPTIONS = (
     # On a busy machine, the kernel's test of the timer panics, and its calibration of the TSC is far off.
     "no_timer_check tsc=unstable "
     # The other options save emulation time. At fixed addresses, qemu can reuse the code that it has translated.
-    "nokaslr norandmaps mitigations=off lsm=capability audit=0 cryptomgr.notests init_on_alloc=0"
+    "nokaslr norandmaps mitigations=off audit=0 cryptomgr.notests init_on_alloc=0"
 )
 
 
@@ -146,7 +146,7 @@ def run_on_all(guests: Sequence[Guest], script: str, *, stdin: bytes = b"") -> l
 
 
 @contextmanager
-def booted_guests(count: int) -> Iterator[list[Guest]]:
+def booted_guests(count: int, *, selinux: bool = False) -> Iterator[list[Guest]]:
     """Boot new guests, and remove them afterwards. If this process is killed, the kernel kills qemu too."""
     image = ensure_guest_image()
     _remove_leftovers()
@@ -165,7 +165,7 @@ def booted_guests(count: int) -> Iterator[list[Guest]]:
         for guest in guests:
             run(["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", str(image.disk), str(guest.path("qcow2"))])
             run(["truncate", "-s", "8M", str(guest.path("img"))])
-            _start(stack, _guest_command(guest, image))
+            _start(stack, _guest_command(guest, image, "capability,selinux" if selinux else "capability"))
         for guest in guests:
             wait_until(guest.path("monitor").exists, f"qemu to start {guest.name}")
             stack.enter_context(_monitor(guest.path("monitor")))  # qemu logs events only while a client is connected
@@ -206,7 +206,7 @@ def _monitor(path: Path) -> Iterator[socket.socket]:
         yield connection
 
 
-def _guest_command(guest: Guest, image: GuestImage) -> list[str]:
+def _guest_command(guest: Guest, image: GuestImage, security_modules: str) -> list[str]:
     identity = f"systemd.hostname={guest.name} systemd.machine_id={uuid.uuid4().hex}"
     login_network = f"net=10.98.{guest.number}.0/24,ipv6=off,hostfwd=tcp:127.0.0.1:{guest.port}-:22"
     cable = f"local.path={guest.path('nic')},remote.path={guest.folder / 'switch'}"
@@ -215,7 +215,7 @@ def _guest_command(guest: Guest, image: GuestImage) -> list[str]:
         ("-m", "768"),
         ("-kernel", image.kernel),
         ("-initrd", image.initrd),
-        ("-append", f"{_KERNEL_OPTIONS} {identity}"),
+        ("-append", f"{_KERNEL_OPTIONS} lsm={security_modules} {identity}"),
         ("-drive", f"file={guest.path('qcow2')},if=virtio,cache=unsafe"),
         ("-drive", f"file={guest.folder / 'shared.img'},if=virtio,format=raw,cache=unsafe,file.locking=off"),
         ("-drive", f"file={guest.path('img')},if=virtio,format=raw,cache=unsafe"),

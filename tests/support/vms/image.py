@@ -84,6 +84,7 @@ def _build(image: GuestImage, practice_image: Path) -> None:
         _new_key(image.host_key(number))
         place_file(root, f"/etc/ssh/host{number}", image.host_key(number).read_bytes(), 0o600)
     run_in_image(root, ["sh", "-ec", (_FILES / "install.sh").read_text()])
+    _label_files(root)
     (kernel,) = root.glob("boot/vmlinuz-*")
     shutil.move(kernel, image.kernel)
     shutil.move(root / "boot/initrd", image.initrd)
@@ -92,6 +93,12 @@ def _build(image: GuestImage, practice_image: Path) -> None:
         timeout=_LIMIT,
     )
     shutil.rmtree(root)
+
+
+def _label_files(root: Path) -> None:
+    """Write SELinux labels as extended attributes. Nothing is loaded into this machine's kernel."""
+    contexts = "/etc/selinux/default/contexts/files/file_contexts"
+    run_in_image(root, ["setfiles", "-F", "-m", "-e", "/proc", "-e", "/dev", "-e", "/sys", contexts, "/"])
 
 
 def _new_key(path: Path) -> bytes:

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.commands import ServiceManager, command, quote
+from corotui.cluster.commands import ServiceManager, command, quote, restore_labels
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     SETTLING,
@@ -642,8 +642,7 @@ def _directory_remedy(context: DiagnosisContext, node: NodeEvidence, path: str, 
     if state != "missing":
         manual = f"Check the mount options with `findmnt -T {quote(path)}` and the free space with `df {quote(path)}`."
         return Remedy(f"make {path} writable on {node.name}", node.name, manual=manual)
-    restore = f"if command -v restorecon >/dev/null; then restorecon {quote(path)}; fi"
-    commands = (command("install", "-d", "-m", "0755", path), restore)
+    commands = (command("install", "-d", "-m", "0755", path), restore_labels(quote(path)))
     title = f"create {path} on {node.name}"
     if node.view.running:
         return Remedy(title, node.name, commands, verify=f"test -d {quote(path)}")

@@ -12,16 +12,18 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
+from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.monitor.resource_findings import MISPLACED
 from corotui.stack.logs.failure_logs import KERNEL_LOG
 from corotui.stack.logs.last_errors import message_of
+from corotui.stack.pacemaker.addresses import broken_ties, primary_hosts
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
 READ_ONLY = "resource-read-only"
-MISPLACED = "resource-misplaced"
 _SHARED_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "gfs2", "ocfs2", "glusterfs", "ceph", "tmpfs", "none")
 
 
@@ -110,6 +112,39 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
             f"file system is meant to be read-only, add ro to the parameter options of {resource.name}.",
             evidence=tuple(evidence),
             remedies=tuple(remedies),
+        )
+
+
+def address_findings(view: PacemakerView) -> Iterator[Finding]:
+    """`resource-misplaced`: an address has not followed the primary."""
+    for tie in broken_ties(view.state, view.cib):
+        hosts = primary_hosts(tie, view.state)
+        address = tie.addresses[0]
+        obstacles = []
+        for member in tie.addresses:
+            found = [start_obstacles(view, member, node) for node in view.state.nodes if node.name in hosts]
+            if found and all(found):
+                address = member
+                obstacles = found[0]
+                break
+        if obstacles:
+            reason = ", and ".join(clauses(obstacles)[:2])
+            remedies = obstacle_remedies(view, address, obstacles)
+        elif view.state.in_transition and not tie.is_outweighed(view.cib):
+            reason = "Pacemaker has not finished the switchover yet"
+            remedies = (Remedy("wait for Pacemaker", manual="Run `corotui doctor` again in a few seconds."),)
+        else:
+            reason = tie.reason(view.cib)
+            remedies = (Remedy(f"let {tie.name} follow the primary", manual=tie.advice(view.cib)),)
+        yield Finding(
+            Severity.ERROR,
+            MISPLACED,
+            f"{tie.name} is on {format_list(address.nodes)} and not on the primary of {tie.primary.name} "
+            f"({format_list(hosts, most=3)}), because {reason}.",
+            place=tie.name,
+            why="Clients that use this address do not reach the primary.",
+            evidence=obstacle_evidence(view, address, obstacles),
+            remedies=remedies,
         )
 
 

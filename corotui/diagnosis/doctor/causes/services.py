@@ -8,7 +8,7 @@ from dataclasses import field, replace
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.diagnosis.doctor.causes.placement import misplaced_findings, read_only_findings
+from corotui.diagnosis.doctor.causes.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.diagnosis.doctor.pacemaker.failover import alternatives, lost_nodes
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import (
     clauses,
@@ -250,6 +250,7 @@ def dead_resources(view: PacemakerView) -> dict[str, str]:
 def running_findings(view: PacemakerView) -> Iterator[Finding]:
     """Yield the problems of the resources that Pacemaker shows as running."""
     yield from read_only_findings(view)
+    yield from address_findings(view)
     yield from misplaced_findings(view)
     unprotected: dict[tuple[Obstacle, ...], Finding] = {}
     for resource in view.state.service_resources:
@@ -259,7 +260,7 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
             continue
         elif resource.orphaned and resource.nodes and (resource.blocked or not resource.transitions):
             yield _orphan(view, resource)
-        elif not resource.is_serving or resource.is_stranded:
+        elif not resource.is_serving or resource.is_stranded or resource.is_misplaced:
             continue
         elif obstacles := lost_nodes(view, resource):
             unprotected.setdefault(obstacles, _unprotected(view, resource, obstacles))

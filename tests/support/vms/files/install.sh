@@ -5,7 +5,7 @@ printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
 apt-get -q update
 INITRD=No apt-get -q -y --no-install-recommends install linux-image-amd64 tiny-initramfs kmod udev \
-    sbd dlm-controld corosync-qdevice corosync-qnetd drbd-utils
+    sbd dlm-controld corosync-qdevice corosync-qnetd drbd-utils selinux-policy-default policycoreutils
 mktirfs -o /boot/initrd -m no -M no --include-modules=virtio_pci,virtio_blk,crc32c_generic,ext4 "$(ls /usr/lib/modules)"
 
 # The guests have no route to a package archive. A local archive offers the stack, and corosync with a higher version too.
@@ -59,3 +59,7 @@ ln -sf /dev/null /etc/systemd/system-generators/systemd-sysv-generator
 ln -sf /bin/true /usr/lib/systemd/systemd-sysv-install
 usermod -p '*' root
 printf 'HostKey /run/host_key\nKexAlgorithms curve25519-sha256\nUsePAM no\n' >/etc/ssh/sshd_config.d/guest.conf
+
+# Only guests that boot with SELinux use the labels. Debian's policy is not complete enough to be enforced.
+sed -i 's/^SELINUX=.*/SELINUX=permissive/' /etc/selinux/config
+rm -f /.autorelabel
