@@ -14,6 +14,8 @@ from corotui.classes import dataclass
 from corotui.patterns import regex
 
 GUIDE = Path(__file__).with_name("guide")
+CHANGELOG = "changelog"
+"""The topic of the changelog. It describes earlier releases, so the search leaves it out."""
 COMMAND_PAGES = ("failover-test", "practice", "review")
 """The pages that have the name of a command. Their topics end in ".md", because the name selects the command."""
 FINDING_PAGES = {
@@ -101,7 +103,7 @@ def manual_hint(codes: Iterable[str]) -> str:
 
 def page_names() -> tuple[str, ...]:
     """Return the names of all pages in the order of the index, which has the most urgent tasks first."""
-    return (*_tasks(), "index")
+    return (*_tasks(), "index", CHANGELOG)
 
 
 @cache
@@ -111,9 +113,17 @@ def _tasks() -> dict[str, str]:
     return {page: text for text, page in links}
 
 
+def page_file(page: str) -> Path:
+    """Return the file of a page. A wheel has the changelog in the package, and a clone has it one level higher."""
+    if page != CHANGELOG:
+        return GUIDE / f"{page}.md"
+    installed = GUIDE.with_name("CHANGELOG.md")
+    return installed if installed.exists() else GUIDE.parents[1] / "CHANGELOG.md"
+
+
 @cache
 def read_page(page: str) -> tuple[ManualSection, ...]:
-    source = _HIDDEN.sub("", (GUIDE / f"{page}.md").read_text("utf-8"))
+    source = _HIDDEN.sub("", page_file(page).read_text("utf-8"))
     parts: list[tuple[re.Match[str], list[str]]] = []
     is_code = False
     for line in source.strip().splitlines():

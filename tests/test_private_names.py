@@ -1,4 +1,4 @@
-"""The private names of Textual and asyncssh that corotui relies on.
+"""The private names of Textual, asyncssh and argparse that corotui relies on.
 
 If a library renames a private method, corotui's override is no longer called, and nothing else fails. These tests check
 that each name in PRIVATE_NAMES still exists, and that the source uses no private name that is missing from it.
@@ -6,6 +6,7 @@ that each name in PRIVATE_NAMES still exists, and that the source uses no privat
 
 from __future__ import annotations
 
+import argparse
 import ast
 import gc
 import inspect
@@ -43,6 +44,17 @@ UNDOCUMENTED_NAMES = {
     "validate_server_host_key": "asyncssh:SSHClientConnection",
 }
 """Attributes that look public, so that no search can find them, but that the library does not document."""
+ARGPARSE_NAMES = {
+    "_actions",
+    "_fill_text",
+    "_get_option_tuples",
+    "_get_values",
+    "_negative_number_matcher",
+    "_optionals",
+    "_positionals",
+    "_print_message",
+    "_split_lines",
+}
 
 SOURCE = Source(CHECKOUT)
 
@@ -119,6 +131,14 @@ def used_names(tree: ast.AST, own: set[str]) -> Iterator[str]:
 def test_private_name_still_exists_in_library(name: str, owner: str) -> None:
     found = pkgutil.resolve_name(owner)
     assert name in (members_of(found) if isinstance(found, type) else vars(found))
+
+
+def test_private_names_of_argparse_still_exist() -> None:
+    """The parser and the help formatter override or read these names, and only these."""
+    tree = SOURCE.trees[f"{PACKAGE}.cli.parser"]
+    names = defined_in(tree) | {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
+    available = {*dir(argparse.ArgumentParser()), *dir(argparse.HelpFormatter("corotui"))}
+    assert set(filter(is_private, names & available)) == ARGPARSE_NAMES
 
 
 def test_parsing_survives_a_finalizer_that_also_parses() -> None:

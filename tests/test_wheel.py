@@ -41,9 +41,11 @@ def test_wheel_is_complete(tmp_path: Path) -> None:
     }
     assert package - names == {"corotui/README.md", "corotui/console/README.md", "corotui/diagnosis/doctor/README.md"}
     assert {name.partition("/")[0] for name in names - package} == {
+        "corotui",
         f"corotui-{version}.data",
         f"corotui-{version}.dist-info",
     }
+    assert {name for name in names - package if name.startswith("corotui/")} == {"corotui/CHANGELOG.md"}
     shared = {name.partition(".data/data/share/")[2] for name in names} - {""}
     assert shared == {f"man/man1/{page}" for page in manual_pages()} | {
         "bash-completion/completions/corotui",

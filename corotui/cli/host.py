@@ -34,7 +34,7 @@ from corotui.directory.known_clusters import (
     mistyped_directory,
     similar_directory,
 )
-from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, UsageError
+from corotui.errors import CorotuiError, FileError, NodeUnreachableError, RefusedError, UsageError
 from corotui.ssh.reachability import SshRoute, find_route, has_known_key, has_own_settings
 from corotui.workflow.discovery import with_local
 from corotui.workflow.unsaved import UnsavedWorkflow
@@ -143,6 +143,8 @@ async def open_cluster(
     """
     seed = await find_seed(args)
     if seed is None:
+        if args.directory is None and not os.path.lexists("cluster.toml"):
+            raise _no_cluster_given(args)
         args.directory = args.directory or "."
         Directory.open(args.directory)
         reject_login_options(args)
@@ -157,6 +159,13 @@ async def open_cluster(
         if evaluate:
             unsaved.evaluate()
         yield unsaved
+
+
+def _no_cluster_given(args: argparse.Namespace) -> FileError:
+    advice = "Name a cluster directory after the command, or any node of a running cluster, such as root@node1"
+    if "files" in args:
+        advice += ". To read files instead of a cluster, use --from FILE"
+    return FileError(str(Path("cluster.toml").absolute()), f"no such file. {advice}")
 
 
 async def offer_to_save(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:

@@ -245,3 +245,13 @@ def test_login_option_with_a_directory_is_refused_with_the_command_that_sets_it(
     (line,) = re.findall(r"`corotui ([^`]*)`", run("status", "db", "--sudo", code=2).err)
     assert run.json(*shlex.split(line), code=3)["failed"] == ["a"]
     assert Directory.open("db").read_cluster().nodes[0].ssh.sudo
+
+
+@pytest.mark.parametrize(("command", "reads_files"), [("doctor", True), ("why", True), ("status", False)])
+def test_command_without_any_cluster_suggests_a_host_and_files(
+    command: str, reads_files: bool, run: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    printed = run(command, code=2).err
+    assert "root@node1" in printed
+    assert ("--from" in printed) == reads_files

@@ -18,13 +18,22 @@ from corotui.cli.definitions import COMMANDS
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, Severity
-from corotui.manual import COMMAND_PAGES, FINDING_PAGES, GUIDE, finding_page, page_names, read_topic
+from corotui.manual import (
+    CHANGELOG,
+    COMMAND_PAGES,
+    FINDING_PAGES,
+    GUIDE,
+    finding_page,
+    page_file,
+    page_names,
+    read_topic,
+)
 from corotui.stack.messages.glossary import load_finding_codes
 from tests.support.command_line import CommandLine, in_shell
 
 
 def test_index_lists_every_page() -> None:
-    assert set(page_names()) == {path.stem for path in GUIDE.glob("*.md")}
+    assert set(page_names()) == {CHANGELOG, *(path.stem for path in GUIDE.glob("*.md"))}
 
 
 @pytest.mark.parametrize("page", page_names())
@@ -33,12 +42,17 @@ def test_page_fits_80_columns_with_all_words_and_working_links(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     shown = run("man", f"{page}.md").out
-    source = (GUIDE / f"{page}.md").read_text(encoding="utf-8")
+    source = page_file(page).read_text(encoding="utf-8")
     code = "".join(source.split("```")[1::2])
     assert [line for line in shown.splitlines() if len(line) > 80 and line.strip() not in code] == []
     text = re.sub(r"<!--.*|!\[.*|\]\([^)]*\)|```\w*", " ", source)
     assert not Counter(re.findall(r"\w+", text)) - Counter(re.findall(r"\w+", shown))
     assert [topic for topic in re.findall(r"\[→(.*?)\]", shown) if not read_topic(topic)] == ["TOPIC"]
+
+
+def test_upgrade_steps_lead_to_the_changelog(run: CommandLine) -> None:
+    assert "[→changelog" in run("man", "compatibility").out
+    assert run.json("man", CHANGELOG)["markdown"].startswith("# Changelog")
 
 
 def test_section_includes_only_its_subsections(run: CommandLine) -> None:

@@ -76,6 +76,13 @@ def test_groff_reports_no_warnings() -> None:
     assert done.stderr == ""
 
 
+def test_manual_page_keeps_the_lines_of_the_help_after_a_subheading() -> None:
+    words = [installed("groff"), "-man", "-Kutf8", "-Tascii", "-P-cbou"]
+    shown = subprocess.run(words, input=manual_page("practice"), capture_output=True, text=True, timeout=60).stdout
+    options = COMMANDS["practice"].parser().format_help().partition("Options:")[2].partition("Subcommands:")[0]
+    assert {line.strip() for line in options.splitlines()} <= {line.strip() for line in shown.splitlines()}
+
+
 def test_every_command_has_schema(run: CommandLine) -> None:
     for command in COMMANDS:
         schema = json.loads(run("schema", command).out)

@@ -65,7 +65,9 @@ def _section(title: str, parser: Parser) -> list[str]:
     """Convert the help of a parser to a section of a manual page. Headings in the help become subheadings."""
     help_lines = parser.format_help().rstrip().split("\n")
     headings = {
-        line: f".SS {line.rstrip(':').capitalize()}" for line in help_lines if re.fullmatch("[A-Z][a-z ]+:", line)
+        line: f".SS {line.rstrip(':').capitalize()}\n.nf"  # a heading turns the filling of lines on again
+        for line in help_lines
+        if re.fullmatch("[A-Z][a-z ]+:", line)
     }
     return [f".SH {title.upper()}", ".nf", *(headings.get(line) or _escape(line) for line in help_lines), ".fi"]
 

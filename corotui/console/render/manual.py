@@ -19,7 +19,7 @@ from corotui.patterns import regex
 _MIN_WIDTH = 20
 _CODE_BLOCK = regex(r"(?ms)^ *```\w*\n(.*?)^ *```$")
 _COMMENTED = regex(r"(?m)^( *)(\S.*?) {2,}(# .*)$")
-_PAGE_LINK = regex(r"(?:([\w-]+)\.md)?(?:#(.+))?")
+_PAGE_LINK = regex(r"(?:(?:corotui/guide/|\.\./\.\./(?=CHANGELOG))?([\w-]+)\.md)?(?:#(.+))?")
 
 
 class _Table(TableElement):
@@ -92,6 +92,6 @@ def _link_text(page: str, link: re.Match[str]) -> str:
     place = _PAGE_LINK.fullmatch(target)
     if place is None:
         return text
-    page = place[1] or page
+    page = (place[1] or page).lower()
     topic = f"{page}/{place[2]}" if place[2] else page_topic(page)
     return f"{text} [→{topic}]"
