@@ -85,15 +85,14 @@ class Nodes(Operations):
     async def check_packages(self, *, again: bool = False) -> None:
         """Ask the package managers for what the set-up would install. Unless `again`, checks that passed are kept."""
         state = self.state
-        nodes = [node.facts for node in state.nodes if node.facts and node.live and node.facts.root]
-        if not state.packages_to_install or (not again and all(map(_can_install, nodes))):
+        nodes = {node.name: node.facts for node in state.nodes if node.facts and node.live and node.facts.root}
+        if not state.packages_to_install or (not again and all(map(_can_install, nodes.values()))):
             return
         from corotui.workflow.package_checks import check_installation  # a running cluster does not need it
 
-        names = [facts.node for facts in nodes]
         self.store.update(checking_packages=True)
         try:
-            checks = await check_installation(state, await self.shells.open(names))
+            checks = await check_installation(state, await self.shells.open(list(nodes)))
             if self.state.cluster.install == state.cluster.install:  # the operator can change it meanwhile
                 for name in checks.keys() & self.state.facts.keys():
                     self.store.update_node(name, facts=replace(self.state.facts[name], package_checks=checks[name]))

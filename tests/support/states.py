@@ -47,7 +47,8 @@ def facts(
 
 def checked(node: NodeFacts) -> NodeFacts:
     """Return the facts with all that the checks of the prerequisites need."""
-    return replace(node, clock=Clock(0.0, 1.0, True), disks=(Disk("/var/log", 1 << 30, 2 << 30),), commands=("ss",))
+    disks = (Disk("/var/log", 1 << 30, 2 << 30),)
+    return replace(node, clock=Clock(0.0, 1.0, True), disks=disks, commands=("ss",), package_checks=())
 
 
 def link(

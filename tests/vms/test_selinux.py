@@ -56,9 +56,9 @@ async def test_installed_files_have_the_labels_of_their_paths(tmp_path):
         assert guest.run("getenforce || cat /sys/fs/selinux/enforce").strip() in ("Permissive", "0")
         run_on_all(guests, f"{_ARCHIVE}cat >/etc/corosync/corosync.conf", stdin=_CONF.encode())
         path = write_cluster_directory(guests, tmp_path / "db")
-        guest.run("rm /etc/corosync/corosync.conf; touch /etc/hosts.unlabelled")
+        guest.run("rm /etc/corosync/corosync.conf; touch /root/moved; mv /root/moved /etc")
         before = mislabelled(guest)
-        assert any("/etc/hosts.unlabelled" in line for line in before), "the check finds nothing"
+        assert any("/etc/moved" in line for line in before), "a moved file keeps its label, so the check must find it"
 
         guest.run(Prefix().install(["/root/corosync-3.1.9-0123.tar.gz"]))
         guest.run(COMPLETE_INSTALLATION)

@@ -341,6 +341,14 @@ async def test_workflow_shows_progress_of_rollout_run_by_another_process(
     assert ended.cells["stage"]["node1"].state is ProgressState.DONE
 
 
+@pytest.fixture
+def _offered_packages(machines: dict[str, Machine]) -> None:
+    """Let each dry run of the package manager succeed."""
+    for machine in machines.values():
+        machine.install("apt-get", "exit 0")
+
+
+@pytest.mark.usefixtures("_offered_packages")
 async def test_source_install_runs_with_all_nodes_locked_and_its_result_is_verified(
     directory: Directory, machines: dict[str, Machine]
 ) -> None:
@@ -360,6 +368,7 @@ async def test_source_install_runs_with_all_nodes_locked_and_its_result_is_verif
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
 
 
+@pytest.mark.usefixtures("_offered_packages")
 async def test_requested_pacemaker_is_planned_for_installation_if_missing(workflow: Workflow) -> None:
     workflow.edit.set_install(Install(pacemaker=True))
     assert (await planned_setup(workflow)).installs == {"Pacemaker": NAMES}
@@ -368,6 +377,7 @@ async def test_requested_pacemaker_is_planned_for_installation_if_missing(workfl
     assert main_action(workflow.state).label == "Install Pacemaker on 3 nodes"
 
 
+@pytest.mark.usefixtures("_offered_packages")
 async def test_stop_request_cancels_build(directory: Directory, machines: dict[str, Machine]) -> None:
     cleaned: list[bool] = []
 

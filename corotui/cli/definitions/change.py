@@ -374,7 +374,7 @@ def _add_all_nodes_arguments(parser: Parser) -> None:
     summary="Start corosync on nodes",
     description=f"""Starts corosync on the given nodes, unless it is already running, and waits until every node sees
 them. The nodes start simultaneously, because the cluster forms fastest that way. Pacemaker is then started on the nodes
-where its service is enabled.
+where it is enabled at boot, or if the cluster uses it.
 
 {APPROVAL}""",
     examples={"corotui start db": "Start all stopped nodes", "corotui start db db2": "Start db2"},
@@ -502,15 +502,17 @@ changed nothing, so only its staged files are removed. A rollout that was interr
 by someone else are not overwritten.
 
 An interrupted `qdevice add` is finished, or reverted with --undo. An interrupted `qdevice remove` is always finished.
-An interrupted standby, maintenance or move is finished, or reverted with --undo. A move's constraint is removed.
+An interrupted standby, maintenance, move or `fencing add` is finished, or reverted with --undo. A `cleanup` or a
+`fencing remove` is always finished. An interrupted `failover-test` has its fault removed, and runs no further case.
 An interrupted `reboot` continues. With --undo, its current node is brought back and no further node is rebooted.
 
-A change from another cluster directory is taken over from its record on the nodes, and needs a new approval. Rollouts
-and changes of the quorum device need their own directory; from another one, they can only be closed with --forget.
+A change from another cluster directory is taken over from its record on the nodes, and needs a new approval. A rollout,
+a change of the quorum device, and a reboot whose command contains a password need their own directory. From another
+one, they can only be closed with --forget.
 
-On a terminal, the command shows its plan and prompts for confirmation. Without a terminal it runs without --yes. It
-needs no --allow-* flag for a harm that was accepted with the change and has not happened yet. Any other harm requires
-confirmation or the matching flag.
+On a terminal, the command shows its plan and prompts for confirmation. Without a terminal, only --forget and a takeover
+need --yes. A harm that was accepted with the change and has not happened yet needs no --allow-* flag, unless it is a
+reset or an unknown impact. Any other harm requires confirmation or the matching flag.
 
 Use --forget if the change can be neither finished nor rolled back, for example because a node is permanently down. It
 shows the state of each node, prompts for confirmation and closes the change in the journal. No node is changed.""",

@@ -421,9 +421,9 @@ def test_service_is_masked_while_packages_change() -> None:
 
 
 async def test_upgrade_is_refused_if_package_manager_cannot_roll_back() -> None:
-    suse = NodeFacts(node="a", taken_at=1.0, os=Os(id="sles", package_tool="zypper"))
-    with pytest.raises(RefusedError, match="zypper"):
-        await query_versions(suse, FakeShell(always(b""), "a"))
+    arch = NodeFacts(node="a", taken_at=1.0, os=Os(id="arch"))
+    with pytest.raises(RefusedError):
+        await query_versions(arch, FakeShell(always(b""), "a"))
 
 
 async def test_built_packages_replace_distribution_packages(running: Machines) -> None:

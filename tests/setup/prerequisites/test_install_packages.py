@@ -12,6 +12,7 @@ import pytest
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import Install, InstallMethod
 from corotui.setup.prerequisites.checks import findings
+from corotui.setup.prerequisites.package_checks import unavailable
 from corotui.setup.prerequisites.packages import (
     install_command_to_type,
     install_packages,
@@ -21,7 +22,7 @@ from corotui.setup.prerequisites.packages import (
 )
 from corotui.setup.source.package_managers import Dnf
 from corotui.stack.facts.daemons import Service
-from corotui.stack.facts.model import Clock, Corosync, NodeFacts, Os
+from corotui.stack.facts.model import Clock, Corosync, NodeFacts, Os, PackageCheck, PackageUse
 from tests.support.facts_builder import DEBIAN, facts, interface
 from tests.support.isolation import isolated_path
 
@@ -132,16 +133,16 @@ def added_repositories(line: str) -> list[str]:
         (f"{BASEOS}-e4s-rpms {BASEOS}-rpms", SUBSCRIBED, f"{RHEL}-e4s-rpms"),
         (f"{BASEOS}-aus-rpms", SUBSCRIBED, f"{RHEL}-rpms"),
         (f"{BASEOS}-rpms", f"{BASEOS}-eus-rpms {SUBSCRIBED}", f"{RHEL}-rpms"),
-        (f"{BASEOS}-eus-rpms {RHEL}-rpms", f"{RHEL}-e4s-rpms {RHEL}-eus-rpms", f"{RHEL}-rpms"),
+        (f"{BASEOS}-eus-rpms {RHEL}-rpms", f"{RHEL}-e4s-rpms {RHEL}-eus-rpms", ""),
         (f"{BASEOS}-rpms", f"{RHEL}-eus-rpms", ""),
         ("rhel-9-baseos-rhui-rpms", f"{SUBSCRIBED} {RHEL}-debug-rhui-rpms {RHEL}-rhui-rpms", f"{RHEL}-rhui-rpms"),
         (f"rhui-{BASEOS}-e4s-rhui-rpms", f"{SUBSCRIBED} rhui-{RHEL}-e4s-rhui-rpms", f"rhui-{RHEL}-e4s-rhui-rpms"),
-        (f"rhui-{RHEL}-e4s-rhui-rpms", SUBSCRIBED, f"rhui-{RHEL}-e4s-rhui-rpms"),
+        (f"rhui-{RHEL}-e4s-rhui-rpms", SUBSCRIBED, ""),
         ("fedora", "highavailability-source", ""),
         ("", "", ""),
     ],
 )
-def test_high_availability_repository_is_an_enabled_one_or_matches_baseos(
+def test_added_repository_matches_baseos_unless_one_is_enabled(
     tmp_path: Path, enabled: str, disabled: str, chosen: str
 ) -> None:
     rows = [f"{name}  Its name  enabled " for name in enabled.split()]
@@ -211,13 +212,12 @@ def test_unknown_distribution_has_manual_remedy() -> None:
     assert "manually" in found.remedies[0].manual
 
 
-def test_missing_corosync_finding_mentions_required_repository() -> None:
-    def why(os: Os) -> str:
-        return findings({"node1": node(os)}, Install())[0].why
-
-    assert "rhel-9-for-x86_64-highavailability-rpms" in why(RHEL_9)
-    assert "sle-ha/15.6/x86_64" in why(SLES)
-    assert why(ROCKY) == why(DEBIAN) == ""
+@pytest.mark.parametrize(
+    ("os", "repository"), [(RHEL_9, "rhel-9-for-x86_64-highavailability-rpms"), (SLES, "sle-ha/15.6/x86_64")]
+)
+def test_unavailable_package_finding_names_the_required_repository(os: Os, repository: str) -> None:
+    finding = unavailable(node(os), PackageCheck(PackageUse.CLUSTER, "corosync", False))
+    assert repository in finding.remedies[0].manual
 
 
 @pytest.mark.parametrize(("zypper_code", "returned"), [(0, 0), (4, 4), (102, 0), (104, 104), (106, 0), (107, 0)])

@@ -77,10 +77,12 @@ async def test_command_of_the_doctor_brings_the_address_to_the_primary(tools, ad
 
 
 async def test_doctor_names_the_ban_that_keeps_the_address_off_the_primary(tools):
-    text = tools.started(tied(0, more=ban("vip", "node1")))
+    constraint = '<rsc_location id="keep-off" rsc="vip" node="node1" score="-INFINITY"/>'
+    only_node1 = element("rsc_location", rsc="db-clone", role="Promoted", node="node2", score="-INFINITY")
+    text = tools.started(tied(0, more=constraint + only_node1))
     finding = (await tools.diagnose(text))[0]
     assert (finding.code, finding.place) == ("resource-misplaced", "vip")
-    assert finding.evidence
+    assert "keep-off" in finding.what
 
 
 async def test_address_that_prefers_a_standby_is_not_misplaced(tools):

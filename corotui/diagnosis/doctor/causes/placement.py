@@ -13,15 +13,16 @@ from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
-from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
+from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.resource_findings import MISPLACED
 from corotui.stack.logs.failure_logs import KERNEL_LOG
 from corotui.stack.logs.last_errors import message_of
-from corotui.stack.pacemaker.addresses import broken_ties, primary_hosts
+from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig
+from corotui.stack.pacemaker.status import PacemakerNode
 
 READ_ONLY = "resource-read-only"
 _SHARED_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "gfs2", "ocfs2", "glusterfs", "ceph", "tmpfs", "none")
@@ -122,7 +123,7 @@ def address_findings(view: PacemakerView) -> Iterator[Finding]:
         address = tie.addresses[0]
         obstacles = []
         for member in tie.addresses:
-            found = [start_obstacles(view, member, node) for node in view.state.nodes if node.name in hosts]
+            found = [_outside_obstacles(view, tie, member, node) for node in view.state.nodes if node.name in hosts]
             if found and all(found):
                 address = member
                 obstacles = found[0]
@@ -146,6 +147,13 @@ def address_findings(view: PacemakerView) -> Iterator[Finding]:
             evidence=obstacle_evidence(view, address, obstacles),
             remedies=remedies,
         )
+
+
+def _outside_obstacles(view: PacemakerView, tie: AddressTie, member: Resource, node: PacemakerNode) -> list[Obstacle]:
+    """Return what keeps an address off a node, except the rest of its group, which would move with it."""
+    group = {address.name for address in tie.addresses}
+    obstacles = start_obstacles(view, member, node)
+    return [item for item in obstacles if item.kind is not ObstacleKind.COLOCATION or item.subject not in group]
 
 
 def misplaced_findings(view: PacemakerView) -> Iterator[Finding]:
