@@ -63,17 +63,8 @@ LONGEST = (
 FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest takes 30 s under load
 
 
-def _deselect_long_series(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Keep a series that is too long for CI only if `-m` selects it."""
-    for series in ("vms", "acceptance"):
-        if config.option.markexpr != series:
-            config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker(series)])
-            items[:] = [item for item in items if not item.get_closest_marker(series)]
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Run long files first, then the other node tests. Give tests without nodes a short timeout."""
-    _deselect_long_series(config, items)
     on_nodes = {item.path for item in items if item.get_closest_marker("nodes")}
 
     def rank(item: pytest.Item) -> int:
@@ -83,6 +74,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
     items.sort(key=rank)
     for item in items:
-        if not any(item.get_closest_marker(name) for name in ("nodes", "slow", "timeout")):
+        if not any(item.get_closest_marker(name) for name in ("nodes", "root", "slow", "timeout")):
             item.add_marker(pytest.mark.timeout(FAST_LIMIT))
     gc.freeze()  # otherwise every garbage collection scans all test items, also in forked commands

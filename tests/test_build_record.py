@@ -1,15 +1,12 @@
 """Which test runs may record that the source builds have passed."""
 
-import runpy
-from pathlib import Path
-
 import pytest
 
-runs_all_builds = runpy.run_path(str(Path(__file__).with_name("__main__.py")))["runs_all_builds"]
+from tests.support.build_record import runs_all_builds
 
 
 @pytest.mark.parametrize(
-    "more", ["--collect-only", "--co", "-k rpm", "-qkrpm", "--help", "--lf", "tests/x.py", "--fast"]
+    "more", ["--collect-only", "--co", "-k rpm", "-qkrpm", "--help", "--lf", "tests/x.py", "--all"]
 )
 def test_partial_run_is_not_recorded(more: str) -> None:
     assert not runs_all_builds(["--builds", *more.split()])
@@ -17,5 +14,5 @@ def test_partial_run_is_not_recorded(more: str) -> None:
 
 
 def test_complete_run_of_builds_is_recorded() -> None:
-    assert runs_all_builds(["--yes", "--builds", "-q", "-n", "2"])
-    assert not runs_all_builds(["--yes"])
+    assert runs_all_builds(["--builds", "-q", "-n", "2"])
+    assert not runs_all_builds([])

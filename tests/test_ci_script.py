@@ -1,4 +1,4 @@
-"""`.ci/run` retries failed tests once, and lists them."""
+"""`.ci/run` runs the linters first, and retries only the failed tests that boot nodes."""
 
 from __future__ import annotations
 
@@ -10,34 +10,58 @@ from pathlib import Path
 import pytest
 
 SCRIPT = Path(__file__).parents[1] / ".ci" / "run"
-TOOLS = (".ci/site", ".ci/traces", ".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports")
+LINTERS = (".ci/site", ".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports", ".venv/bin/python")
 FAKE_TESTS = """
 import json, pathlib, sys
-if "--last-failed" in sys.argv:
-    sys.exit({retry})
+print("ran:", *sys.argv[1:])
+if "--remaining" not in sys.argv:
+    sys.exit(0 if "--install" in sys.argv else {quick})
 record = pathlib.Path(".pytest_cache/v/cache/lastfailed")
-record.parent.mkdir(parents=True)
-record.write_text(json.dumps(dict.fromkeys({failed}, True)))
-sys.exit({first})
+record.parent.mkdir(parents=True, exist_ok=True)
+is_retry = "--last-failed" in sys.argv
+record.write_text(json.dumps({{name: True for name in {failed} if not (is_retry and "nodes/" in name)}}))
+sys.exit({retry} if is_retry else {first})
 """
-TWO = ["tests/test_a.py::test_one[a b]", "tests/test_b.py::test_two"]
+ON_NODES = ["tests/nodes/test_a.py::test_one[a b]", "tests/nodes/test_b.py::test_two"]
+MIXED = [ON_NODES[0], "tests/simulation/test_c.py::test_three"]
+
+
+def run_ci(folder: Path, *, broken="", quick=0, first=0, failed=(), retry=1) -> subprocess.CompletedProcess[str]:
+    for tool in (*LINTERS, ".ci/traces"):
+        path = folder / tool
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f"#!/bin/sh\nexit {int(tool == broken)}\n")
+        path.chmod(0o755)
+    (folder / "tests.py").write_text(FAKE_TESTS.format(quick=quick, first=first, failed=failed, retry=retry))
+    script = shutil.copy(SCRIPT, folder / ".ci")
+    return subprocess.run([script], capture_output=True, text=True, check=False, env={"PATH": os.environ["PATH"]})
 
 
 @pytest.mark.parametrize(
     ("first", "failed", "retry", "exit_code", "listed"),
-    [(0, [], 1, 0, []), (1, TWO, 0, 0, TWO), (1, TWO, 1, 1, TWO), (3, TWO, 0, 1, []), (1, [], 0, 1, [])],
-    ids=["passed", "passed on retry", "failed twice", "ended early", "failed without a test"],
+    [
+        pytest.param(0, [], 1, 0, [], id="passed"),
+        pytest.param(1, ON_NODES, 0, 0, ON_NODES, id="passed on retry"),
+        pytest.param(1, ON_NODES, 1, 1, ON_NODES, id="failed twice"),
+        pytest.param(1, MIXED, 0, 1, MIXED, id="failed without nodes"),
+        pytest.param(3, ON_NODES, 0, 1, [], id="ended early"),
+        pytest.param(1, [], 0, 1, [], id="failed without a test"),
+    ],
 )
 def test_retried_tests_are_listed_and_a_retry_hides_no_other_failure(
     first: int, failed: list[str], retry: int, exit_code: int, listed: list[str], tmp_path: Path
 ) -> None:
-    for tool in TOOLS:
-        path = tmp_path / tool
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("#!/bin/sh\n")
-        path.chmod(0o755)
-    (tmp_path / "tests.py").write_text(FAKE_TESTS.format(first=first, failed=failed, retry=retry))
-    script = shutil.copy(SCRIPT, tmp_path / ".ci")
-    done = subprocess.run([script], capture_output=True, text=True, check=False, env={"PATH": os.environ["PATH"]})
+    done = run_ci(tmp_path, first=first, failed=failed, retry=retry)
     assert done.returncode == exit_code, done.stdout + done.stderr
     assert [line.partition(": ")[2] for line in done.stdout.splitlines() if "::" in line] == listed
+
+
+@pytest.mark.parametrize("linter", LINTERS)
+def test_failed_linter_ends_the_run_before_any_test(linter: str, tmp_path: Path) -> None:
+    done = run_ci(tmp_path, broken=linter)
+    assert (done.returncode, done.stdout.count("ran:"), "--install" in done.stdout) == (1, 1, True)
+
+
+def test_failed_quick_test_ends_the_run_without_a_retry(tmp_path: Path) -> None:
+    done = run_ci(tmp_path, quick=1)
+    assert (done.returncode, done.stdout.count("ran:"), "--remaining" in done.stdout) == (1, 2, False)

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.code_structure import SOURCE
+
 PACKAGE = Path(__file__).parents[1] / "corotui"
 STREAMS = {"stdout", "stderr", "__stdout__", "__stderr__"}
 HARMLESS_ATTRIBUTES = {"isatty", "fileno", "encoding", "flush"}  # stream attributes that write no text
@@ -30,7 +32,7 @@ EXEMPT_MODULES = {
 
 def modules(folder: str = "") -> Iterator[tuple[str, ast.Module]]:
     for path in sorted((PACKAGE / folder).rglob("*.py")):
-        yield str(path.relative_to(PACKAGE)), ast.parse(path.read_text("utf-8"))
+        yield str(path.relative_to(PACKAGE)), SOURCE.trees[SOURCE.module(path)]
 
 
 def terminal_writes(tree: ast.Module) -> Iterator[str]:

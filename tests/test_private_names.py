@@ -19,7 +19,7 @@ from importlib import import_module
 import asyncssh
 import pytest
 
-from tests.support.code_structure import CHECKOUT, PACKAGE, Source
+from tests.support.code_structure import PACKAGE, SOURCE, Source
 
 LIBRARIES = ("asyncssh", "rich", "textual")
 PRIVATE_NAMES = {
@@ -55,8 +55,6 @@ ARGPARSE_NAMES = {
     "_print_message",
     "_split_lines",
 }
-
-SOURCE = Source(CHECKOUT)
 
 
 def is_private(name: str) -> bool:

@@ -8,14 +8,13 @@ from pathlib import Path
 
 from tests.support.code_structure import (
     CHECKOUT,
-    Source,
+    SOURCE,
     cycles,
     imports,
     repeated_classes,
 )
 
 ROOT = Path(__file__).parent
-SOURCE = Source(CHECKOUT)
 
 
 def imported_test_modules(path: Path) -> set[str]:

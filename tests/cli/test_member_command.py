@@ -29,6 +29,8 @@ from tests.support.rollout.machines import Machine
 from tests.support.rollout.voting_ring import commands
 from tests.support.states import facts
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def on_machines(machines: dict[str, Machine]) -> None:

@@ -34,6 +34,8 @@ from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, STOPPED, addressed_facts
 from tests.support.rollout.voting_ring import commands
 
+pytestmark = pytest.mark.slow
+
 QUORUM = "--allow-quorum-loss"
 PACEMAKER = "--allow-pacemaker"
 RESOURCE_ON_EVERY_NODE = """<pacemaker-result api-version="2.25"><summary><current_dc present="true"/></summary><nodes/>
@@ -182,6 +184,7 @@ def test_lasting_outage_leads_the_plan_and_needs_the_clusters_name(
     assert [commands(machine) for machine in cluster.values()] == [[], [], []]
     monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value=cluster.directory.read_cluster().name))
     execute = skip_execution(monkeypatch)
+    monkeypatch.setattr("corotui.workflow.doctor._VERIFY_LIMIT", 0)
     run(*command.split(), PACEMAKER, code=1 if "--fix" in command else 0)  # the finding remains
     execute.assert_awaited_once()
 

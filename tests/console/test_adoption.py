@@ -19,6 +19,8 @@ from tests.support.discovery import fake_network
 from tests.support.open_console import cluster_list
 from tests.support.states import facts
 
+pytestmark = pytest.mark.slow
+
 ANSWER = facts("node1", conf=CONF.decode().replace("cluster_name: db", ""))
 
 

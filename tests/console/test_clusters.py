@@ -17,6 +17,8 @@ from corotui.workflow.clusters import ClusterOverview
 from tests.support.open_console import cluster_list
 from tests.support.states import NOW
 
+pytestmark = pytest.mark.slow
+
 
 async def test_cluster_list_shows_status_and_enter_opens_the_cluster(here: Path) -> None:
     async with cluster_list(here, (100, 14)) as ui:

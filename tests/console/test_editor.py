@@ -21,6 +21,8 @@ from tests.support import console_states, states
 from tests.support.console_states import CONF
 from tests.support.open_console import Console, console
 
+pytestmark = pytest.mark.slow
+
 TWICE = CONF.replace(b"nodeid: 2", b"nodeid: 1")
 
 

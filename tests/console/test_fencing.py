@@ -20,6 +20,8 @@ from tests.support.fencing_states import CIB, checked, unchecked, with_status, w
 from tests.support.open_console import Console, console
 from tests.support.states import NAMES
 
+pytestmark = pytest.mark.slow
+
 PASSWORD = "zq7"
 FILLED = ("a", "tab", "b", "tab", "c", "tab", *PASSWORD)
 ADDRESSES = {"node1": "a", "node2": "b", "node3": "c"}

@@ -20,6 +20,8 @@ from tests.support.rollout.fixtures import Machines, at, conf, directory, formed
 from tests.support.rollout.plan_builder import RELOADED, ROLLED, STOPPED, addressed_facts
 from tests.support.rollout.voting_ring import KilledError, commands, kill, running
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["conf", "directory", "formed", "machines", "running"]
 
 

@@ -31,6 +31,8 @@ from tests.support.console_states import CONF
 from tests.support.open_console import Console, console
 from tests.support.states import facts
 
+pytestmark = pytest.mark.slow
+
 CHANGES = {"fix", "install", "execute", "recover", "forget", "add_device", "remove_device"}
 """The calls of the fake workflow that would change nodes."""
 HELP = KeyBinding("question_mark", "help", do_nothing)

@@ -248,6 +248,7 @@ def test_guide_section_of_each_screen_lists_its_keys(screen: str) -> None:
     assert {name for name, action in ACTIONS.items() if screen in action.screens and not action.is_global} <= listed
 
 
+@pytest.mark.slow
 async def test_every_key_of_every_pane_has_an_action_name() -> None:
     async with console(PANES[0].state) as ui:
         for scene in PANES:

@@ -26,6 +26,8 @@ from tests.support.open_console import console
 from tests.support.reboot_states import FIRST_NODE, RECORD, steps_until, with_reboot
 from tests.support.states import NOW
 
+pytestmark = pytest.mark.slow
+
 CONTEXT = RenderContext(78, NOW)
 
 

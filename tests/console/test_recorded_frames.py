@@ -13,6 +13,8 @@ from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.recording_driver import RecordedConsole, full_render, run_recorded
 
+pytestmark = pytest.mark.slow
+
 KEYS = (
     *("question_mark", "escape", "left", "left", "down", "6", "a", "x", "escape", "full_stop", "down", "escape"),
     *("colon", "n", "escape", "l", "l", "l", "right", "down", "down", "f", "escape", "slash", "n", "o", "enter"),

@@ -22,6 +22,8 @@ from corotui.workflow.state import InstallFailure, Progress, ProgressCell, Progr
 from tests.support import console_states
 from tests.support.open_console import console
 
+pytestmark = pytest.mark.slow
+
 SCENES: dict[str, WorkflowState] = {
     "empty": console_states.empty(),
     "fresh": console_states.fresh(),

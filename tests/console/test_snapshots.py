@@ -16,7 +16,7 @@ from tests.support.snapshots import compare_snapshot, unknown_snapshots
 SIZES = [(80, 24), (160, 48)]
 PASSIVE = [scene for scene in SCENES if scene.is_passive]
 PASSIVE_GROUPS = [list(scenes) for _, scenes in groupby(PASSIVE, key=lambda scene: scene.name.partition("-")[0])]
-INTERACTIVE = [[scene] for scene in SCENES if not scene.is_passive]
+INTERACTIVE = [pytest.param([scene], marks=pytest.mark.slow) for scene in SCENES if not scene.is_passive]
 """Each of these scenes needs a new console. One test for all of them would reach its timeout on a busy machine."""
 
 
@@ -39,7 +39,9 @@ async def _screen(ui: Console, scene: Scene) -> str:
     return text
 
 
-@pytest.mark.parametrize("size", SIZES, ids=lambda size: f"{size[0]}x{size[1]}")
+@pytest.mark.parametrize(
+    "size", [pytest.param(SIZES[0], id="80x24"), pytest.param(SIZES[1], id="160x48", marks=pytest.mark.slow)]
+)
 @pytest.mark.parametrize("scenes", [*PASSIVE_GROUPS, *INTERACTIVE], ids=lambda scenes: scenes[0].name)
 async def test_screens_match_their_snapshots(scenes: list[Scene], size: tuple[int, int]) -> None:
     differences: list[str] = []

@@ -18,6 +18,8 @@ from corotui.directory.directory import Directory
 from tests.support.code_structure import CHECKOUT
 from tests.support.terminal import TIMEOUT, Terminal, terminal
 
+pytestmark = pytest.mark.slow
+
 BUGGY_CONSOLE = """
 import sys
 from corotui.console.app import run

@@ -25,6 +25,8 @@ from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF, RELOADED, plan_for
 
+pytestmark = pytest.mark.slow
+
 HOLDER = LockHolder("sigrid@ops1", "/srv/db", 4711, 1_700_000_000.0, "commit")
 
 

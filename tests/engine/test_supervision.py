@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
@@ -77,7 +78,7 @@ async def test_deviation_before_the_commit_changes_no_node(running: Machines) ->
 async def test_stopped_node_is_brought_back_if_another_node_fails(running: Machines) -> None:
     report = at(lambda: crash(running["node3"]), START, node="node1", state=ProgressState.DONE)
     plan = await plan_of(running, "stop", ("node1",))
-    outcome = await running.apply(plan, report)
+    outcome = await running.apply(replace(plan, ring_limit=3.0), report)  # node3 never returns
     assert (outcome.status, outcome.is_applied) == (RolloutStatus.FAILED, False)
     assert commands(running["node1"]) == ["stop corosync", "start corosync"]
     assert (await plan_recovery(Shells(running), running.directory)).impact.stopped == ("node1",)

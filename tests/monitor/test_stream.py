@@ -33,6 +33,8 @@ from tests.support.changing_rings import outline, outlines
 from tests.support.ring_outputs import framed, ring_shell, sections_317
 from tests.support.ssh.processes import running, wait_until_gone
 
+pytestmark = pytest.mark.slow
+
 LINK = "stats.knet.node2.link0"
 LATENCY = f"{LINK}.latency_ave"
 RETRANSMITS = "stats.srp.mcast_retx"

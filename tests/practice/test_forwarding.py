@@ -9,7 +9,7 @@ import sys
 import pytest
 
 pytestmark = [
-    pytest.mark.nodes,  # needs nft, which --fast does not install
+    pytest.mark.root,
     pytest.mark.skipif(os.geteuid() != 0, reason="creating network namespaces requires root"),
 ]
 

@@ -7,6 +7,8 @@ import pytest
 from tests.support.released_recordings import RELEASES, document
 from tests.support.released_replay import emitted_codes
 
+pytestmark = pytest.mark.slow
+
 INPUTS = {
     (release, check, code): given
     for release in RELEASES

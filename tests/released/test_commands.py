@@ -13,6 +13,8 @@ from corotui.cli.main import main
 from tests.support.json_keys import key_types
 from tests.support.released_recordings import RELEASES, cases, document
 
+pytestmark = pytest.mark.slow
+
 Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
 
 CONF_CODES = cases("conf-codes.jsonl", "code")

@@ -147,6 +147,11 @@ def test_released_event_texts_still_match_as_hook_patterns(record: Path, tmp_pat
     assert [pattern for pattern, hook in hooks if not any(map(hook.matches, events))] == []
 
 
+@cache
+def current_shapes(command: str) -> list[Shape]:
+    return shapes(today(), command)
+
+
 def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
     """Yield the keys of a recorded document that the current schema lacks or gives another type."""
     kinds = shape.get(at, set())
@@ -165,7 +170,7 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
 def test_released_json_output_matches_current_schema(file: Path) -> None:
     command = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
-        assert min((list(unknown(json.loads(line), shape)) for shape in shapes(today(), command)), key=len) == []
+        assert min((list(unknown(json.loads(line), shape)) for shape in current_shapes(command)), key=len) == []
 
 
 @pytest.mark.parametrize(
@@ -190,4 +195,5 @@ def test_released_json_output_matches_current_schema(file: Path) -> None:
 def test_incompatible_change_is_detected(change: Callable[[dict[str, Any]], object], loss: str) -> None:
     new = copy.deepcopy(today())
     change(new)
-    assert loss in losses(today(), new)
+    commands = {name: today()["verbs"][name] for name in ("apply", "check", "doctor", "plan")}
+    assert loss in losses(today() | {"verbs": commands}, new)

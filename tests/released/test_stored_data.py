@@ -38,6 +38,8 @@ from tests.support.rollout.machines import Machine
 from tests.support.rollout.machines import ring_of as ring_of_machines
 from tests.support.states import facts
 
+pytestmark = pytest.mark.slow
+
 Machines = dict[str, Machine]
 
 # The settings that were changed in each corosync.conf. "-" means no change, and "none" means no file.

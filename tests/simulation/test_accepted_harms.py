@@ -12,7 +12,7 @@ from tests.support.simulation.driver import KILLED, SINGLE, Driver, Start
 from tests.support.simulation.queries import Queries
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 PREFERS_NODE1 = replace(SINGLE, constraints='<rsc_location id="home" rsc="db" node="node1" score="100"/>')
 NOT_ON_NODE1 = 'test "$COROTUI_NODE" != node1'

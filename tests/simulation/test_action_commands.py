@@ -31,7 +31,7 @@ from tests.support.simulation.queries import Queries
 
 __all__ = ["_described_documents"]
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 ALLOWED = ("--yes", "--allow-pacemaker")
 CONSTRAINED = "after-cibadmin"

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.driver import Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 @pytest.mark.parametrize("line", ["standby node3", "maintenance on"])

@@ -20,7 +20,7 @@ from corotui.ssh import file_scripts
 from tests.support.simulation.exploration import all_changes, scenario_of
 from tests.support.simulation.scenarios import Scenario, run_safely, run_scenario
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 @pytest.mark.parametrize("seed", range(40))

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.driver import Driver, Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def results(driver: Driver) -> list[tuple[str, list[str]]]:

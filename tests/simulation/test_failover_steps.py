@@ -9,7 +9,7 @@ from corotui.engine.record.journal import RunState
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.leftovers import find_leftovers
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 STEPS = ["fault", "observe", "restore", "verify"]
 

@@ -24,7 +24,7 @@ from tests.support.simulation.layouts import Layout
 
 __all__ = ["_described_documents"]
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 PASSWORD = "correct-horse-7"
 ADD = ("fencing", "add", "fence_bmc", "node1:ip=10.9.0.1", "node2:ip=10.9.0.2", "node3:ip=10.9.0.3")

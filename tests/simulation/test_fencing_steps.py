@@ -8,7 +8,7 @@ from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.leftovers import find_leftovers
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def add(driver: Driver, code: int | None) -> dict:

@@ -8,7 +8,7 @@ from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import Start
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_recovery_lists_the_password_on_an_unreachable_node() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.scenarios import run_scenario
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 RISKS = {
     100025: (

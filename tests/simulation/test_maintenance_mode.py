@@ -17,7 +17,7 @@ from tests.support.simulation.driver import SINGLE, Driver, Start
 from tests.support.simulation.programs import NOT_CONNECTED
 from tests.support.simulation.queries import Queries
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 STOP = {"kind": "stop", "resource": "db", "node": "node1", "target": ""}
 FENCE = {"kind": "fence", "resource": "", "node": "node1", "target": ""}

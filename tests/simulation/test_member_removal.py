@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.driver import Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(start: Start) -> None:

@@ -7,7 +7,7 @@ import pytest
 from corotui.engine.observe.outages import ServiceObserver
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 @pytest.mark.parametrize(

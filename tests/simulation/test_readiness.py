@@ -7,7 +7,7 @@ import pytest
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.driver import KILLED, SINGLE, Driver, Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def confine_to_first_node(driver: Driver) -> None:

@@ -7,7 +7,7 @@ import pytest
 from tests.support.simulation.driver import Start
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_node_that_has_become_the_primary_since_the_plan_is_not_drained(start: Start) -> None:

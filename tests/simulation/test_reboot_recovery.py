@@ -14,7 +14,7 @@ from tests.support.rollout.reboot_runs import record_of
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.layouts import LAYOUTS
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 SWITCHOVER = ServiceMove("db", ("node1",), ("node2",), is_switchover=True)
 

@@ -10,7 +10,7 @@ from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.leftovers import find_leftovers
 from tests.support.simulation.queries import Queries
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 PATCH = "reboot node1 --run update"
 

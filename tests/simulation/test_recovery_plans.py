@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.driver import KILLED, Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 # The plan has these steps only as text.
 _PHRASES = {"stop": "stop the stack", "command": "run `update`", "reboot": "reboot and"}

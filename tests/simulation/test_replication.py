@@ -7,7 +7,7 @@ import pytest
 from corotui.engine.observe.probe import Prober
 from tests.support.simulation.driver import Driver, Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 TAKEOVERS = [
     "move db node2",

@@ -18,7 +18,7 @@ from tests.support.simulation.queries import Queries
 
 __all__ = ["_described_documents"]
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 PROBE = "--probe-command true"
 

@@ -7,7 +7,7 @@ import pytest
 from tests.support.simulation.driver import Start
 from tests.support.stored_data import OUTPUTS
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_start_of_a_crashed_former_primary_is_refused_with_any_flag(start: Start) -> None:

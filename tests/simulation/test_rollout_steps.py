@@ -8,7 +8,7 @@ from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.leftovers import find_leftovers
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 LOST = {"node-lost", "node-unreachable", "fencing"}
 

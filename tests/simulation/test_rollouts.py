@@ -14,7 +14,7 @@ from tests.support.simulation.node import COROSYNC, PACEMAKER
 from tests.support.simulation.programs import Job
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 @pytest.mark.parametrize("name", ["pair/link/queries-fail@map#2", "promotable/member-add/queries-fail@after-commit#4"])

@@ -13,7 +13,7 @@ from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.scenarios import run_safely
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.simulation.driver import KILLED, Start
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_move_stays_open_if_the_removal_of_its_constraint_has_no_effect(start: Start) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ast
+import gc
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from pathlib import Path
 
 PACKAGE = "corotui"
@@ -16,8 +18,16 @@ class Source:
 
     def __init__(self, checkout: Path) -> None:
         self.checkout = checkout
-        self.files = {path: path.read_text(encoding="utf-8") for path in sorted((checkout / PACKAGE).rglob("*.py"))}
-        self.trees = {self.module(path): ast.parse(text, str(path)) for path, text in self.files.items()}
+
+    @cached_property
+    def files(self) -> dict[Path, str]:
+        return {path: path.read_text(encoding="utf-8") for path in sorted((self.checkout / PACKAGE).rglob("*.py"))}
+
+    @cached_property
+    def trees(self) -> dict[str, ast.Module]:
+        trees = {self.module(path): ast.parse(text, str(path)) for path, text in self.files.items()}
+        gc.freeze()  # otherwise each later garbage collection scans a million nodes
+        return trees
 
     def module(self, path: Path) -> str:
         """Return the dotted name of the module at a path."""
@@ -29,6 +39,9 @@ class Source:
         for module, tree in self.trees.items():
             for node in ast.walk(tree):
                 yield module, node
+
+
+SOURCE = Source(CHECKOUT)
 
 
 def repeated_classes(source: Source) -> dict[str, list[str]]:

@@ -51,6 +51,8 @@ from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, addressed
 from tests.support.rollout.voting_ring import KilledError, commands, kill, running
 from tests.support.stacks import PAIR, POWER, WATCHDOG
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["conf", "formed", "running"]
 
 DB_DOWN = ServiceImpact("db", ServiceEffect.STAYS_DOWN)

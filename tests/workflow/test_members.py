@@ -27,6 +27,8 @@ from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import with_device
 
+pytestmark = pytest.mark.slow
+
 Machines = dict[str, Machine]
 
 

@@ -22,6 +22,8 @@ from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import changed_device, opened, rolled_out
 from tests.support.rollout.machines import Machine
 
+pytestmark = pytest.mark.slow
+
 ARBITER = Node("arbiter", "10.0.0.9")
 
 

@@ -54,6 +54,8 @@ from tests.support.rollout.machines import Machine
 from tests.support.secrets.forms import Secret, search
 from tests.support.states import NAMES, facts, finding, step_states
 
+pytestmark = pytest.mark.slow
+
 
 def changed(first: bytes, version: int) -> bytes:
     """Return the first corosync.conf with a different token and config_version."""

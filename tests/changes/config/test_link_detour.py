@@ -33,6 +33,8 @@ from tests.support.rollout.plan_builder import CONF, NAMES, actions, codes, ever
 from tests.support.rollout.proxmox import PROXMOX_FACTS, all_on_proxmox
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
+pytestmark = pytest.mark.slow
+
 OLD = "10.0.0."
 NEW = "10.9.0."
 MOVED = CONF.replace(OLD.encode(), NEW.encode())

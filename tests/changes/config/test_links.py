@@ -38,6 +38,8 @@ from tests.support.rollout.plan_builder import (
 )
 from tests.support.rollout.voting_ring import KilledError, kill
 
+pytestmark = pytest.mark.slow
+
 
 def conf(*, links: int = 2) -> bytes:
     nodes = tuple(

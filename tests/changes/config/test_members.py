@@ -57,6 +57,8 @@ from tests.support.rollout.plan_builder import (
 )
 from tests.support.rollout.voting_ring import kill
 
+pytestmark = pytest.mark.slow
+
 NODES = {name: Node(name, name) for name in NAMES}
 
 

@@ -29,6 +29,8 @@ from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import FACTS, NAMES, codes, ring_conf, with_device
 from tests.support.rollout.stack_machines import StackMachine
 
+pytestmark = pytest.mark.slow
+
 CIB = f"{CIB_DIRECTORY}/cib.xml"
 SBD = "/etc/default/sbd"
 DISK = "/dev/disk/by-id/shared"

@@ -27,6 +27,8 @@ from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, RELO
 from tests.support.rollout.running_versions import RunningVersions
 from tests.support.rollout.voting_ring import commands
 
+pytestmark = pytest.mark.slow
+
 STOPPED = describe_fault(PmxcfsState.STOPPED)
 FROZEN = describe_fault(PmxcfsState.FROZEN)
 

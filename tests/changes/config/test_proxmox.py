@@ -32,6 +32,8 @@ from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CONF, NAMES, ring_conf
 from tests.support.rollout.voting_ring import KilledError, kill
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def pve(pmxcfs: FakePmxcfs) -> Path:

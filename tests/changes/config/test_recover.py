@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -28,6 +29,8 @@ from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, ROLLED, STOPPED
 from tests.support.rollout.voting_ring import KilledError, commands, kill
+
+pytestmark = pytest.mark.slow
 
 
 def crash_rollout(machines: Machines, step: str = "commit", state: str = "running", node: str | None = "node1") -> None:
@@ -278,7 +281,7 @@ async def test_recovery_needs_override_for_quorum_loss_that_was_not_approved(run
     request = ServiceRequest("restart", ("node1", "node2"))
     plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, request)
     with pytest.raises((KilledError, BaseExceptionGroup)):
-        await running.apply(plan, at(kill, "start", state="done", node="node1"))
+        await running.apply(replace(plan, ring_limit=3.0), at(kill, "start", state="done", node="node1"))
     await running["node3"].run("systemctl stop corosync")
     with pytest.raises(RefusedError, check=lambda error: error.codes == ("quorum",)):
         await running.recover()

@@ -24,6 +24,8 @@ from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF, NAMES, RELOADED, actions, everywhere, facts, planned, ring_conf
 
+pytestmark = pytest.mark.slow
+
 
 async def test_reload_is_not_confirmed_if_cmap_is_unreadable(
     machines: Machines, monkeypatch: pytest.MonkeyPatch

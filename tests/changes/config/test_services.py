@@ -33,6 +33,8 @@ from tests.support.rollout.machines import ring_of
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, actions, facts, quorum
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
+pytestmark = pytest.mark.slow
+
 
 async def plan(machines: Machines, verb: ServiceCommand, *nodes: str, order: StartOrder | None = None) -> Plan:
     return await plan_service_change(Shells(machines), CLUSTER, CONF, FACTS, ServiceRequest(verb, nodes, order))

@@ -23,6 +23,8 @@ from tests.support.rollout.machines import Machine, ring_of, view
 from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, STOPPED
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
+pytestmark = pytest.mark.slow
+
 CRYPTO_FAILURE_LOG = (
     "[CFG   ] Config reload requested by node 1",
     "[KNET  ] common: unable to dlopen crypto_openssl.so: cannot open shared object file: No such file or directory",

@@ -231,7 +231,7 @@ def tools(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
     return Tools(version, tmp_path)
 
 
-@pytest.mark.nodes
+@pytest.mark.root
 @pytest.mark.parametrize(("tools", "first"), list(zip(RELEASES, range(4), strict=True)), indirect=["tools"])
 async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: Tools, first: int) -> None:
     counts: Counter[str] = Counter()
@@ -240,14 +240,14 @@ async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: T
     assert counts["restored"] >= 0.9 * counts["reversible"] > 0
 
 
-@pytest.mark.nodes
+@pytest.mark.root
 async def test_cib_without_status_neither_hides_a_failure_nor_proves_health(tools: Tools) -> None:
     configuration = monitored(cib(primitive("db"))).partition("<status>")[0] + "<status/></cib>"
     assert not (await diagnose(tools.folder, configuration)).is_complete
     assert "resource-stopped" in errors(await diagnose(tools.folder, status(ip="Stopped"), configuration))
 
 
-@pytest.mark.nodes
+@pytest.mark.root
 async def test_newest_cib_is_found_anywhere_in_a_text(tools: Tools) -> None:
     healthy = tools.started(monitored(cib(primitive("db"))))
     lost = edited(edited(healthy, ".", epoch=99), "status/node_state[@uname='node2']", in_ccm="false", crmd="offline")
@@ -255,7 +255,7 @@ async def test_newest_cib_is_found_anywhere_in_a_text(tools: Tools) -> None:
     assert "node-unclean" in errors(await diagnose(tools.folder, "some text\n" * 300_000, lost))
 
 
-@pytest.mark.nodes
+@pytest.mark.root
 async def test_simulated_recovery_does_not_hide_a_resource_that_runs_twice(tools: Tools) -> None:
     text = tools.started(monitored(cib(primitive("db"))))
     for node in ("node1", "node2"):

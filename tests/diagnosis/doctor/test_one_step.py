@@ -16,6 +16,8 @@ from tests.support.cibs import edited
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import findings, recorded_nodes
 
+pytestmark = pytest.mark.slow
+
 CONFIG = "/srv/shop/config"
 CLEANUP = "`corotui cleanup shop`"
 STAMP = "2026-12-26T14:24:47+00:00 node1"

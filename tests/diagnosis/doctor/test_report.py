@@ -270,6 +270,7 @@ def test_unusable_archive_raises_file_error(data: bytes, *, is_corrupt: bool) ->
     assert (raised.value.__cause__ is not None) is is_corrupt
 
 
+@pytest.mark.slow
 def test_large_log_is_truncated_in_bounded_memory() -> None:
     """Keeping every line of a 64 MiB log with short lines would take more than 2 GB."""
     log = b"ab\n" * (2 << 20) + b"[TOTEM ] " + b"x" * (3 << 20) + b"\nlast"

@@ -42,6 +42,8 @@ from tests.support.recorded_evidence import (
     with_two_links,
 )
 
+pytestmark = pytest.mark.slow
+
 Nodes = dict[str, RecordedNode]
 
 

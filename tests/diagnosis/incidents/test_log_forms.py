@@ -20,6 +20,8 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import GapKind, LogEvent, LogLine, LogSet
 from tests.support.log_forms import CUTS, ENTRY_FORMS, TEXT_FORMS, entries, text
 
+pytestmark = pytest.mark.slow
+
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "incidents"
 NAMES = ("pacemaker", "diskless-sbd")
 FORMS = TEXT_FORMS | ENTRY_FORMS

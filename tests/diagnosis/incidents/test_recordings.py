@@ -22,6 +22,8 @@ from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.model import LogSet
 from tests.support import partial_logs
 
+pytestmark = pytest.mark.slow
+
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "incidents"
 
 # The kind, the trigger, its node, and the nodes that executed a fencing.

@@ -38,6 +38,8 @@ from tests.support.fake_shell import FakeShell
 from tests.support.rollout.plan_builder import CONF, ROLLED, inputs_of
 from tests.support.vms.replay import DIRECTORY, RECORDINGS, RecordedNodes, Recording, write_files
 
+pytestmark = pytest.mark.slow
+
 Failure = Callable[[str, str], str]
 """Returns the output of a script in which the named section has failed."""
 

@@ -14,7 +14,7 @@ from corotui.stack.pacemaker.offline import load_cluster, local_shell
 from tests.support.cibs import Tools, cib, device, edited, monitored, primitive
 from tests.support.pacemaker_tools import path_with_tools, require_images
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 SBD = 'SBD_DEVICE="/dev/sdc"\nTimeout (watchdog) : 60\nTimeout (msgwait)  : 120\n'
 

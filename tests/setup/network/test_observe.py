@@ -17,6 +17,8 @@ from corotui.ssh.fanout import Shells
 from tests.support.assertions import assert_never_raises
 from tests.support.probe_nodes import NodeWithTools, free_port, loopback_path, pairs_of
 
+pytestmark = pytest.mark.slow
+
 TWO = ("127.0.0.1", "127.0.0.2")
 THREE = (*TWO, "127.0.0.3")
 

@@ -20,6 +20,7 @@ from corotui.stack.messages.glossary import (
     load_trigger_kinds,
 )
 from tests.support.code_index import CODE_INDEX, render_code_index
+from tests.support.code_structure import SOURCE
 
 PACKAGE = Path(corotui.__file__).parent
 FINDING_FACTORIES = {"Finding", "_error", "_warning", "_info"}
@@ -47,7 +48,7 @@ def codes_of(tree: ast.Module) -> Iterator[str]:
 
 def test_every_finding_code_has_a_description() -> None:
     paths = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in ("conf", "console")]
-    given = {code for path in paths for code in codes_of(ast.parse(path.read_text(encoding="utf-8")))}
+    given = {code for path in paths for code in codes_of(SOURCE.trees[SOURCE.module(path)])}
     given |= {code for message in load_messages() for code in message.findings}
     assert len(given) > 100
     assert given - set(load_finding_codes()) == set()
@@ -72,15 +73,14 @@ def string_constants(tree: ast.Module) -> dict[str, str]:
 
 
 def test_described_refusal_codes_are_those_of_the_planners() -> None:
-    sources = [path.read_text(encoding="utf-8") for path in sorted(PACKAGE.rglob("*.py"))]
-    trees = [ast.parse(source) for source in sources]
+    trees = SOURCE.trees.values()
     all_constants: dict[str, str] = {}
     for tree in trees:
         all_constants |= string_constants(tree)
     given = {code for tree in trees for code in refusal_codes(tree, all_constants | string_constants(tree))}
     assert len(given) > 50
     assert given - set(load_refusal_codes()) - set(load_finding_codes()) == set()
-    all_source = "".join(sources)
+    all_source = "".join(SOURCE.files.values())
     assert [code for code in load_refusal_codes() if f'"{code}"' not in all_source] == []
     assert load_refusal_codes().keys() & load_finding_codes().keys() == set()
 

@@ -39,7 +39,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 PACEMAKER = "--allow-pacemaker"
 DB = primitive("db")

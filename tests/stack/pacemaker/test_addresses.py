@@ -18,6 +18,8 @@ from corotui.stack.pacemaker.services import ServiceState
 from tests.support.action_plans import plan_of
 from tests.support.cibs import Tools, ban, cib, edited, element, pairs, primitive, promotable, scores
 
+pytestmark = pytest.mark.root
+
 ADDRESS = "ocf:heartbeat:IPaddr2"
 VIP = primitive("vip", ADDRESS)
 GROUP = f'<group id="vip">{primitive("ip", ADDRESS)}{primitive("probe", "ocf:heartbeat:azure-lb")}</group>'

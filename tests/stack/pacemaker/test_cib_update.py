@@ -14,7 +14,7 @@ from tests.support.fake_shell import FakeShell, always
 from tests.support.pacemaker_tools import for_release
 
 
-@pytest.mark.nodes
+@pytest.mark.root
 async def test_patch_removes_all_references_and_fails_after_a_concurrent_change(tools: Tools) -> None:
     devices = clone("both", device("pdu")) + device("bmc")
     order = element("rsc_order", first="both", then="db")

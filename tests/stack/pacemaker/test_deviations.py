@@ -31,7 +31,7 @@ from tests.support.cibs import (
     without,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 RESOURCES = promotable() + primitive("vip", "ocf:heartbeat:IPaddr2") + primitive("web")
 MODE = ".//nvpair[@name='maintenance-mode']"

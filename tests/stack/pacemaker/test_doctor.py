@@ -33,7 +33,7 @@ from tests.support.cibs import (
     without,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 DB = primitive("db")
 APP = primitive("app")

@@ -19,7 +19,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 ADDRESS = primitive("vip", "ocf:heartbeat:IPaddr2")
 AFTER_PROMOTION = element("rsc_order", first="db-clone", first_action="promote", then="vip", then_action="start")

@@ -44,7 +44,7 @@ from tests.support.command_line import CommandLine, run
 from tests.support.pacemaker_tools import for_release
 
 __all__ = ["run"]
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 CONF = (
     "totem {\nversion: 2\ntoken: 30000\n}\nquorum {\nprovider: corosync_votequorum\n}\nnodelist {\n"

@@ -24,7 +24,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 RESOURCES = promotable() + primitive("vip", "ocf:heartbeat:IPaddr2") + primitive("web")
 

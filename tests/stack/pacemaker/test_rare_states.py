@@ -29,7 +29,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 DB = primitive("db")
 

@@ -33,7 +33,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 STICKY = f"<rsc_defaults>{pairs('meta_attributes', {'resource-stickiness': 1000})}</rsc_defaults>"
 CYCLES = tuple(NodeCycle(name, pacemaker_name=name) for name in ("node1", "node2", "node3"))

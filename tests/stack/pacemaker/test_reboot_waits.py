@@ -26,7 +26,7 @@ from corotui.stack.pacemaker.cib_xml import CibCopy
 from tests.support.cibs import NODES, Tools, ban, cib, edited, prefer, primitive
 from tests.support.rollout.reboot_runs import EXPECTED, cycle_context, reboot_run
 
-pytestmark = [pytest.mark.nodes, pytest.mark.parametrize("tools", ["3.0"], indirect=True)]
+pytestmark = [pytest.mark.root, pytest.mark.parametrize("tools", ["3.0"], indirect=True)]
 
 CYCLE = NodeCycle("node1", True, "node1", leaving=(ServiceMove("web", ("node1",), ("node2",)),))
 

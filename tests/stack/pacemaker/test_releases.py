@@ -9,7 +9,7 @@ from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support.cibs import cib
 from tests.support.pacemaker_tools import PINNED, run_tool
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 
 def test_tools_have_the_pinned_release(tools):

@@ -15,7 +15,7 @@ from corotui.stack.pacemaker.resource import Resource
 from tests.support.action_plans import STICKY, plan_of
 from tests.support.cibs import Tools, cib, prefer, primitive, promotable, with_result
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 HANA = promotable("ocf:suse:SAPHanaController", {"SID": "TST", "AUTOMATED_REGISTER": "true"})
 DRBD = promotable("ocf:linbit:drbd")

@@ -25,7 +25,7 @@ from tests.support.cibs import (
     scores,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 DB = primitive("db")
 DELAYED = device("power", parameters={"pcmk_delay_max": "10s"})

@@ -39,7 +39,7 @@ from tests.support.cibs import (
 )
 from tests.support.stacks import POWER, cluster
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 STOP = Impact(QuorumImpact(QuorumEffect.KEPT), stopped=("node1",))
 RESTART = Impact(QuorumImpact(QuorumEffect.KEPT), restarted=("node1",))

@@ -30,7 +30,7 @@ from tests.support.cibs import (
     with_result,
 )
 
-pytestmark = pytest.mark.nodes
+pytestmark = pytest.mark.root
 
 STORAGE = device("storage", "fence_scsi", provides="unfencing")
 

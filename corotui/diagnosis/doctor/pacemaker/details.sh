@@ -132,7 +132,7 @@ is_running() {
 can_write() { case $1/$2/$3 in hacluster/*/??w* | */haclient/?????w* | */*/????????w?) ;; *) return 1 ;; esac; }
 
 daemons() {
-    local path pid run state
+    local daemon path pid run state
     limit 5 systemctl show pacemaker -p LoadState -p ActiveState -p SubState -p Result -p ExecMainStatus -p NRestarts \
         -p ConditionResult -p ConditionTimestampMonotonic | sed 's/^/unit /'
     limit 5 pacemakerd --features | sed -n 's/^Pacemaker \([^ ]*\).*/version \1/p'
@@ -140,9 +140,9 @@ daemons() {
         read -r state <"$PROC/$pid/stat" && read -r run _ <"$PROC/uptime" || continue
         set -- ${state##*) }
         echo "uptime $((${run%%.*} - ${20:-0} / 100))"
-        for pid in "$pid" $(cat "$PROC/$pid/task/$pid/children"); do
-            read -r state <"$PROC/$pid/stat" || continue
-            case ${state##*) } in T*) path=$(tr '\0' '\n' <"$PROC/$pid/cmdline" | head -n 1) && echo "suspended ${path##*/}" ;; esac
+        for daemon in "$pid" $(cat "$PROC/$pid/task/$pid/children"); do
+            read -r state <"$PROC/$daemon/stat" || continue
+            case ${state##*) } in T*) path=$(tr '\0' '\n' <"$PROC/$daemon/cmdline" | head -n 1) && echo "suspended ${path##*/}" ;; esac
         done
     done
     for path in /var/lib/pacemaker/cib /var/lib/pacemaker/pengine /dev/shm; do

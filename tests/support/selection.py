@@ -1,0 +1,100 @@
+"""A pytest plugin that selects the tests of a run, starts its workers, and reports what the run has left out.
+
+Each test is in one group: that of its first marker in GROUPS, or else "quick". A run that names files or markers has
+all their tests, except the two series.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+
+import pytest
+
+from tests.support.build_record import have_builds_passed, record_builds, runs_all_builds
+
+GROUPS = {
+    "vms": ("need virtual machines", "--vms"),
+    "acceptance": ("are the acceptance series", "--acceptance"),
+    "builds": ("build corosync from source", "--builds"),
+    "nodes": ("boot practice nodes", "--all"),
+    "root": ("need root", "--all"),
+    "slow": ("are slow", "--all"),
+}
+"""For each marker, what its tests do, and the option that runs them."""
+_REMAINING = {"builds", "nodes", "root", "slow"}
+_SELECTIONS = {
+    "all": ({"quick", *_REMAINING}, "run all tests except the two series; needs root"),
+    "remaining": (_REMAINING, "run what --all adds to the quick tests"),
+    "builds": ({"builds"}, "run the builds from release archives, and record that they passed"),
+    "vms": ({"vms"}, "run the series with real SBD, DLM and DRBD in virtual machines"),
+    "acceptance": ({"acceptance"}, "run the series on clusters that pcs and crmsh have built"),
+}
+_MAX_WORKERS = 6  # each worker runs three or more nodes
+_LEFT_OUT = pytest.StashKey[Counter[str]]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    for name, (_, text) in _SELECTIONS.items():
+        parser.addoption(f"--{name}", dest="selection", action="store_const", const=name, help=text)
+
+
+def _names_tests(config: pytest.Config) -> bool:
+    return bool(config.option.markexpr or config.option.file_or_dir)
+
+
+def _selected_groups(config: pytest.Config) -> set[str]:
+    selection = config.option.selection
+    if selection is None:
+        return {"quick", *_REMAINING} if _names_tests(config) else {"quick"}
+    groups, _ = _SELECTIONS[selection]
+    if selection != "builds" and have_builds_passed():
+        return groups - {"builds"}
+    return groups
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    selection = config.option.selection
+    if selection in ("vms", "acceptance") or (selection is None and _names_tests(config)):
+        return 0
+    # Tests on nodes wait much of the time, so two more workers keep the CPUs busy without overload.
+    return min((os.cpu_count() or 1) + (2 if selection else 0), _MAX_WORKERS)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    selected = _selected_groups(config)
+    groups = {item: next((name for name in GROUPS if item.get_closest_marker(name)), "quick") for item in items}
+    left_out = [item for item in items if groups[item] not in selected]
+    items[:] = [item for item in items if groups[item] in selected]
+    config.hook.pytest_deselected(items=left_out)
+    config.stash[_LEFT_OUT] = Counter(groups[item] for item in left_out)
+    if hasattr(config, "workeroutput"):
+        config.workeroutput["left_out"] = dict(config.stash[_LEFT_OUT])
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node) -> None:
+    """Only the workers collect the tests."""
+    if counts := getattr(node, "workeroutput", {}).get("left_out"):
+        node.config.stash[_LEFT_OUT] = Counter(counts)
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    left_out = config.stash.get(_LEFT_OUT, Counter())
+    if config.option.selection not in (None, "all", "remaining") or not left_out.keys() & GROUPS.keys():
+        return
+    terminalreporter.section("left out")
+    for name, (text, option) in reversed(GROUPS.items()):
+        if left_out[name]:
+            terminalreporter.line(f"{left_out[name]:5} tests that {text}; run them with {option}")
+    if left_out["builds"] and have_builds_passed():
+        terminalreporter.line("The builds have already passed with this code.")
+
+
+def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
+    config = session.config
+    is_complete = runs_all_builds(config.invocation_params.args, os.environ.get("PYTEST_ADDOPTS", ""))
+    if is_complete and exitstatus == pytest.ExitCode.OK and not hasattr(config, "workerinput"):
+        record_builds()
