@@ -262,7 +262,7 @@ def return_risk(move: Move, final: Sequence[str]) -> StackRisk:
     message = f"{name} will not stay on {move.target}. It will {goes} when the constraint is removed"
     if preferences := _preferences(move.sample.cib.config, move.resource, final):
         message += f", because of the constraint {format_list(preferences, most=MAX_NAMES)}"
-    advice = "To keep it there, raise its resource-stickiness or change its constraints, or use `corotui standby NODE`."
+    advice = f"To keep {name} there, raise its stickiness or change its constraints, or use `corotui standby NODE`."
     return StackRisk(MOVES_BACK, Severity.ERROR, f"{message}.", advice)
 
 

@@ -194,6 +194,8 @@ def _progress(
     has_planned = any(not action.is_blocked for action in view.scheduler.actions)
     if state.in_transition or (has_planned and not state.maintenance):
         return "Pacemaker's actions"
+    if any(service.misplaced for service in state.services):
+        return ""  # a standby that catches up does not end this outage
     for resource in state.service_resources:
         for node, replica in resource.replicas.items():
             if replica.state is ReplicaState.CATCHING_UP and not resource.blocks_writes:

@@ -172,7 +172,7 @@ async def start_pacemaker(node: NodePlan, shell: Shell) -> None:
             if errors := daemon_errors(lines_of(result.text), "pacemaker"):
                 what += f'. The last error was "{excerpt(errors[0].text.rstrip(". "), 200)}"'
         else:
-            what = f"The node did not rejoin Pacemaker within {START_LIMIT:g} s"
+            what = f"The node did not join Pacemaker within {START_LIMIT:g} s"
         raise PacemakerStartError(what, node=shell.node, changed="corosync is running on the node.")
 
 

@@ -545,6 +545,8 @@ def _summary(path: PathPairs) -> str:
     lost = [seen.loss for seen in passing if seen.loss]
     trips = [seen.milliseconds.minimum for seen in passing if seen.milliseconds is not None]
     port = f"UDP {path.path.probed_port}"
+    if not path.all_cells:
+        return f"{port}: a single node needs no test"
     if not path.pairs:
         return f"{port}: no pair could be tested"
     which = f"all {len(passing)} pairs" if path.is_verified else f"{len(passing)} of {len(path.all_cells)} pairs"

@@ -43,6 +43,7 @@ from tests.support.stored_data import OUTPUTS
 
 INSTANCE = ".//resource[@id='pgsql']/node[@name='{}']"
 HOLD = ET.tostring(RepairHold("pgsql-clone", "node1").to_xml(), encoding="unicode")
+LISTENER = 'LISTEN 0 5 *:5432 *:* users:(("postgres",pid=7,fd=3))\n/proc/7/environ:OCF_RESOURCE_INSTANCE=pgsql'
 
 
 class Scene:
@@ -300,3 +301,15 @@ def test_fix_for_one_node_succeeds_while_the_same_finding_waits_on_another() -> 
 def test_repair_of_one_standby_succeeds_while_another_is_unfit() -> None:
     first = Finding(Severity.WARNING, "resource-standby-unfit", "x", node="node1", place="db")
     assert still_present([first], [first, replace(first, node="node3")]) == [first]
+
+
+async def test_misplaced_address_is_corrected_while_a_standby_catches_up(scene: Scene) -> None:
+    scene.recording = load("pgsql", ("STREAMING|SYNC", "CATCHUP|ASYNC"))
+    scene.status = scene.recording["status"]["node1"]["status"][1]
+    assert (await scene.guidance()).awaited != ""
+
+    scene.status = edited(scene.status, "resources/resource[@id='address']/node", name="node1", id="1")
+    for node in scene.nodes.values():
+        node.doctor["listeners"] = (0, LISTENER)
+    assert (await scene.guidance()).finding.code == "resource-misplaced"
+    assert "service-not-listening" not in {finding.code for finding in scene.found.findings}

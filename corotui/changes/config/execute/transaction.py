@@ -122,9 +122,12 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
     for name, lines in logs.items():
         if lines:
             problems[name] += f". Log: {' | '.join(lines)}"
+    summary = f"corosync failed to apply the new configuration on {names}."
+    if len(pacemakers) == len(errors):
+        summary = f"Pacemaker failed to start on {names}."
     failed = Outcome(
         RolloutStatus.FAILED,
-        f"corosync failed to apply the new configuration on {names}.",
+        summary,
         problems=problems,
         generation=run.generation,
         failed_pacemakers=pacemakers,

@@ -62,6 +62,8 @@ def unused_addresses(context: DiagnosisContext) -> Iterator[Finding]:
         # Any other resource on the address's node can be a proxy.
         if not traits_of(address.agent).is_address or not address.serving or public.intersection(address.serving):
             continue
+        if address.is_misplaced:  # `resource-misplaced` reports the cause
+            continue
         for name, own in sockets.items():
             if _belongs_to_address(view, view.members(name)[0], address):
                 yield _unused_address(name, address, *own[0])
