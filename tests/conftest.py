@@ -48,7 +48,10 @@ def _real_nodes() -> Iterator[None]:
 LONGEST = (
     "test_source.py",
     "test_source_rpm.py",
+    "test_distributions.py",
     "test_disturbed.py",
+    "test_ec2.py",
+    "test_other_tools.py",
     "test_rollout.py",
     "test_hardened.py",
     "test_lifecycle.py",

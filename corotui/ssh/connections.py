@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
@@ -16,6 +15,7 @@ from corotui.cluster.model import Cluster, Node
 from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, UsageError
 from corotui.ssh.fanout import SharedAttempts, Shells, on_each
 from corotui.ssh.local import LocalShell
+from corotui.ssh.preload import import_connect
 from corotui.ssh.prompts import CachedPrompts, Prompter
 from corotui.ssh.shell import CommandResult, LineSession, Shell
 
@@ -187,7 +187,7 @@ class Connections:
     async def _load_connector(self) -> ShellConnector:
         """Return the ShellConnector. The first call imports asyncssh."""
         if self._shell_connector is None:
-            module = await asyncio.to_thread(importlib.import_module, "corotui.ssh.connect")
+            module = await asyncio.to_thread(import_connect)
             self._shell_connector = self._shell_connector or module.ShellConnector(*self._files, self._prompts)
         return self._shell_connector
 

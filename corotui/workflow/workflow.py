@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError, UsageError
+from corotui.ssh.preload import import_connect
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
@@ -266,7 +267,7 @@ class Workflow(StateStore):
 
     async def import_part(self, module: str) -> None:
         """Import a module of this package in a thread, after the modules that a login waits for."""
-        await asyncio.to_thread(import_module, "corotui.ssh.connect")
+        await asyncio.to_thread(import_connect)
         await asyncio.to_thread(import_module, f"{__package__}.{module}")
 
     async def connect_all(self) -> None:

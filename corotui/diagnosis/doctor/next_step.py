@@ -32,12 +32,14 @@ from corotui.monitor.resource_findings import WRITES_BLOCKED
 from corotui.monitor.resources import STOPPED, UNCLEAN
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 from corotui.stack.pacemaker.replica import ReplicaState
+from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.replication.repair import DataDamage
 
 _DEVICE_DOWN = "fence-device-down"
 _SLOW_ACTION = "resource-action-slow"
+_FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents of databases advise
 _PAST = ("incident", "lost-lately")
 """The codes of findings about what is over."""
 
@@ -197,7 +199,18 @@ def _progress(
     if any(service.misplaced for service in state.services):
         return ""  # a standby that catches up does not end this outage
     for resource in state.service_resources:
+        if _awaits_first_scores(resource, view):
+            return f"the agent of {resource.name} to choose a primary"
         for node, replica in resource.replicas.items():
             if replica.state is ReplicaState.CATCHING_UP and not resource.blocks_writes:
                 return f"{resource.name} to catch up on {node}"
     return ""
+
+
+def _awaits_first_scores(resource: Resource, view: PacemakerView) -> bool:
+    """True if the instances have just started. Many agents set the first promotion score in a later monitor."""
+    if not resource.lacks_promotion or view.failures(resource):
+        return False
+    started = [resource.changes.get(node, 0.0) for node in resource.nodes]
+    has_score = any(view.cib.promotion_score(resource.name, node) is not None for node in resource.nodes)
+    return not has_score and view.state.taken_at - min(started, default=0.0) < _FIRST_MONITORS

@@ -313,3 +313,20 @@ async def test_misplaced_address_is_corrected_while_a_standby_catches_up(scene: 
         node.doctor["listeners"] = (0, LISTENER)
     assert (await scene.guidance()).finding.code == "resource-misplaced"
     assert "service-not-listening" not in {finding.code for finding in scene.found.findings}
+
+
+@pytest.mark.parametrize(("age", "is_awaited"), [(5, True), (120, False)])
+async def test_first_promotion_is_awaited_after_a_start(scene: Scene, age: int, is_awaited: bool) -> None:
+    scene.status = scene.status.replace('role="Promoted"', 'role="Unpromoted"')
+    scene.recording["cib"] = scene.recording["cib"].replace("master-pgsql", "other")
+    await scene.guidance()
+    nodes = []
+    for node in scene.found.context.nodes:
+        if state := node.pacemaker:
+            started = dict.fromkeys(scene.nodes, state.taken_at - age)
+            resources = tuple(replace(item, changes=started) for item in state.resources)
+            node = replace(node, pacemaker=replace(state, resources=resources))
+        nodes.append(node)
+    context = replace(scene.found.context, nodes=tuple(nodes))
+    step = guide(context, scene.found.findings, cluster_health(context.ring))
+    assert bool(step.awaited) == is_awaited
