@@ -47,6 +47,8 @@ WIDENED = {
 }
 """Arguments that accept more than they did. Without an argument, these commands still use the current directory if it
 has a cluster.toml, and `member add` still needs a node or an inventory."""
+NEVER_IN_FILES = {"keys: everywhere: 0 is gone", "keys: everywhere: V is gone"}
+"""Keys of 0.2.0. Its keys.toml could identify their actions only by name, and the names still work."""
 
 today = cache(interface)
 
@@ -133,7 +135,7 @@ def losses(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
 def test_released_interface_is_preserved(record: Path) -> None:
-    found = [loss for loss in losses(json.loads(record.read_text()), today()) if loss not in WIDENED]
+    found = [loss for loss in losses(json.loads(record.read_text()), today()) if loss not in WIDENED | NEVER_IN_FILES]
     assert not found, "\n".join(found)
 
 
