@@ -18,11 +18,11 @@ from tests.support.nodes.ring_setup import inside
 pytestmark = pytest.mark.nodes
 
 BUDGETS = {
-    "status": {"modules": 249, "round_trips": 1, "sessions": 2, "processes": 75},
-    "doctor": {"modules": 450, "round_trips": 3, "sessions": 4, "processes": 330},
-    "why": {"modules": 299, "round_trips": 1, "sessions": 1, "processes": 120},
-    "standby node1 --dry-run --allow-pacemaker": {"modules": 467, "round_trips": 3, "sessions": 1, "processes": 165},
-    "apply --yes --allow-pacemaker": {"modules": 501, "round_trips": 13, "sessions": 4, "processes": 360},
+    "status": {"modules": 251, "round_trips": 1, "sessions": 2, "processes": 75},
+    "doctor": {"modules": 456, "round_trips": 3, "sessions": 4, "processes": 330},
+    "why": {"modules": 301, "round_trips": 1, "sessions": 1, "processes": 120},
+    "standby node1 --dry-run --allow-pacemaker": {"modules": 473, "round_trips": 3, "sessions": 1, "processes": 165},
+    "apply --yes --allow-pacemaker": {"modules": 507, "round_trips": 13, "sessions": 4, "processes": 360},
 }
 """corotui's own modules; the longest chain of queries; SSH sessions, which take two more round trips to open; and the
 processes and threads on the node."""

@@ -114,6 +114,8 @@ def test_rollout_continues_after_quitting_the_console(clean: Path) -> None:
         wait_for_first_screen(ui)
         while "▸ Rollout" not in ui.screen.text:
             press_enter(ui)
+        ui.wait_for("planned, as of")  # a key that is pressed during the planning does not run the plan
+        wait_until_idle(ui)
         ui.press("Enter")
         ui.wait_for(PROMPT)
         ui.press("y")

@@ -57,28 +57,28 @@ async def test_cleanup_is_offered_only_if_the_resource_would_start(tools: Tools,
 
 
 @pytest.mark.parametrize(
-    ("constraints", "is_reported"),
+    ("constraints", "severity"),
     [
-        (AFTER_PROMOTION + with_db(), True),
-        (AFTER_PROMOTION + with_db(with_rsc_role="Started"), True),
-        (AFTER_PROMOTION + with_db(with_rsc_role="Promoted"), False),
-        (AFTER_PROMOTION + with_db(5, with_rsc_role="Promoted"), False),
-        (AFTER_PROMOTION + with_db(with_rsc_role="Slave"), False),
-        (AFTER_PROMOTION + with_db() + with_db(-100, with_rsc_role="Promoted"), False),
-        (AFTER_PROMOTION + with_db() + ban("vip", "node1"), False),
-        (AFTER_PROMOTION, False),
-        (element("rsc_order", first="db-clone", then="vip") + with_db(), False),
+        (AFTER_PROMOTION + with_db(), Severity.WARNING),
+        (AFTER_PROMOTION + with_db(with_rsc_role="Started"), Severity.WARNING),
+        (AFTER_PROMOTION + with_db(with_rsc_role="Promoted"), None),
+        (AFTER_PROMOTION + with_db(5, with_rsc_role="Promoted"), Severity.ERROR),
+        (AFTER_PROMOTION + with_db(with_rsc_role="Slave"), None),
+        (AFTER_PROMOTION + with_db() + with_db(-100, with_rsc_role="Promoted"), None),
+        (AFTER_PROMOTION + with_db() + ban("vip", "node1"), None),
+        (AFTER_PROMOTION, None),
+        (element("rsc_order", first="db-clone", then="vip") + with_db(), None),
     ],
     ids=["no-role", "started", "promoted", "finite", "unpromoted", "apart", "banned", "order-only", "after-start"],
 )
-async def test_address_on_a_replica_is_a_warning_unless_intended(
-    tools: Tools, constraints: str, is_reported: bool
+async def test_address_on_a_replica_is_reported_unless_intended(
+    tools: Tools, constraints: str, severity: Severity | None
 ) -> None:
     text = cib(promotable() + ADDRESS, constraints + prefer("vip", "node2", 10), attributes=scores(300, 20, 10))
     found = [
         (item.severity, item.place) for item in await tools.diagnose(tools.started(text)) if "misplaced" in item.code
     ]
-    assert found == ([(Severity.WARNING, "vip")] if is_reported else [])
+    assert found == ([(severity, "vip")] if severity else [])
 
 
 async def test_start_that_failed_beside_a_replica_is_corrected_in_the_colocation(tools: Tools) -> None:

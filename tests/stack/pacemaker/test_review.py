@@ -100,7 +100,10 @@ async def test_loss_of_the_primary_depends_on_the_agent(
     text = cib(promotable(agent, parameters), nodes=2, devices=DELAYED, attributes=attributes)
     review = await tools.review(tools.started(text))
     assert fates(review, "node1") == {"db": (fate, caveat)}
-    assert codes(review) == ({("failure-stops-service", "node1")} if fate is Fate.NO_PRIMARY else set())
+    expected = {("hana-hook-missing", None)} if "SAPHana" in agent else set()
+    if fate is Fate.NO_PRIMARY:
+        expected.add(("failure-stops-service", "node1"))
+    assert codes(review) == expected
 
 
 async def test_downtime_includes_the_recorded_promotion(tools: Tools) -> None:
