@@ -24,6 +24,8 @@ from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START
 from tests.support.pacemaker_tools import RELEASES, for_release, path_with_tools, require_images
 
+pytestmark = pytest.mark.root
+
 NOW = int(START)
 PREFERS_B = '<rsc_location id="home" rsc="wiki" node="b" score="100"/>'
 BAN = '<rsc_location id="ban" rsc="wiki" node="a" score="-INFINITY"/>'
