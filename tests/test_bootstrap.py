@@ -38,7 +38,7 @@ def test_fresh_clone_starts_installation_if_dependencies_are_missing(
     start = f"""
 import runpy, sys
 sys.path.insert(0, {str(tmp_path)!r})
-sys.argv[1:] = ["practice"]
+sys.argv[1:] = ["doctor"]
 runpy.run_module("corotui", run_name="__main__", alter_sys=True)
 """
     bare = [sys.executable, "-I", "-S", "-c", start]

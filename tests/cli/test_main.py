@@ -209,7 +209,8 @@ class Library:
         raise AttributeError(name)
 
 
-ctypes.CDLL = Library
+real_library = ctypes.CDLL
+ctypes.CDLL = lambda name: Library(name) if name is None else real_library(name)
 
 
 def no_proc(event, arguments):

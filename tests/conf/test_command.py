@@ -175,8 +175,8 @@ def test_convert_with_invalid_name_argument_is_a_usage_error(name: str, release:
     assert not output.out
 
 
-def test_format_command_rejects_the_corosync_version_flag(file: Path, run: Conf) -> None:
-    run("format", file, "--corosync", "3.1.7", exit_code=2)
+def test_format_command_ignores_the_corosync_version_flag_of_the_first_build(file: Path, run: Conf) -> None:
+    assert run("format", file, "--corosync", "2.4.6").out == run("format", file).out
 
 
 def test_convert_exits_1_if_corosync_3_rejects_the_result(file: Path, run: Conf) -> None:

@@ -24,7 +24,7 @@ from corotui.ssh.openssh import SshTarget, known_keys
 
 OTHER = 12345
 """A uid that has no account and owns no files."""
-as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change file owners")
+as_root = pytest.mark.root(reason="only root can change file owners")
 PRECIOUS = b"the precious content of another file\n"
 
 

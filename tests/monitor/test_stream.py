@@ -320,7 +320,7 @@ class ThisMachine:
     """Fake connections that run every node's commands locally."""
 
     async def shell(self, name: str) -> Shell:
-        return LocalShell(Node(name, "localhost"))
+        return LocalShell(Node(name, "localhost"), uses_sudo=False)
 
 
 async def test_follow_logs_yields_new_lines_and_cleans_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

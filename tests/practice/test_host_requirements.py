@@ -13,7 +13,7 @@ from corotui.cli.main import main
 from corotui.errors import NOTHING_CHANGED, RefusedError
 from corotui.practice import host_requirements
 
-AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="tests the capabilities of root")
+AS_ROOT = pytest.mark.root(reason="tests the capabilities of root")
 
 
 def corotui(*before: str, state: Path) -> subprocess.CompletedProcess[str]:
@@ -33,6 +33,7 @@ def test_practice_up_refuses_to_run_if_root_lacks_a_required_capability(tmp_path
     assert not (tmp_path / "state").exists()
 
 
+@pytest.mark.root
 def test_ensure_requirements_refuses_unprivileged_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     (reason,) = host_requirements.obstacles()

@@ -20,7 +20,7 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.practice import image, instances
 from corotui.practice.image import AptArchive, ImageSpec
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="building images requires root")
+pytestmark = pytest.mark.root(reason="building images requires root")
 
 BUILDS = """\
 #!/bin/sh

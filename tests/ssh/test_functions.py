@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 from dataclasses import replace
@@ -50,7 +49,7 @@ def test_daemons_are_found_by_their_name(proc: Path, shell: tuple[str, ...]) -> 
     assert pids(proc, "pacemakerd", shell=shell) == ["11"]
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can change file owners")
+@pytest.mark.root(reason="only root can change file owners")
 @pytest.mark.parametrize(
     "process",
     [

@@ -44,7 +44,7 @@ def script(*sections: str, **limits: int) -> FramedScript:
 
 @pytest.fixture
 def shell() -> LocalShell:
-    return LocalShell(Node("here", "localhost", local=True))
+    return LocalShell(Node("here", "localhost", local=True), uses_sudo=False)
 
 
 async def test_sections_are_returned_separately() -> None:

@@ -135,7 +135,7 @@ def count_copies(pid: int, secret: str) -> Counter[str]:
     return +found
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may read the memory of a process that is not dumpable")
+@pytest.mark.root(reason="only root may read the memory of a process that is not dumpable")
 def test_cli_password_is_not_left_in_memory(tmp_path: Path) -> None:
     """Follows the password from the terminal to sudo's input, and until the connections are closed."""
     sudo = tmp_path / "sudo"

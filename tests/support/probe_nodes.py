@@ -22,7 +22,7 @@ class NodeWithTools(LocalShell):
 
     def __init__(self, folder: Path, *programs: str, before: str = "true") -> None:
         """Create `folder`, whose name becomes the node name. Every session runs the command `before` first."""
-        super().__init__(Node(folder.name, "localhost"))
+        super().__init__(Node(folder.name, "localhost"), uses_sudo=False)
         folder.mkdir()
         for program in dict.fromkeys(("sh", *programs)):
             found = sys.executable if program == "python3" else shutil.which(program)

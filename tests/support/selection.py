@@ -30,6 +30,7 @@ _SELECTIONS = {
     "vms": ({"vms"}, "run the series with real SBD, DLM and DRBD in virtual machines"),
     "acceptance": ({"acceptance"}, "run the series on clusters that pcs and crmsh have built"),
 }
+_ROOT_FIXTURE = "machines"  # the real scripts of a rollout give their files to root
 _MAX_WORKERS = 6  # each worker runs three or more nodes
 _LEFT_OUT = pytest.StashKey[Counter[str]]()
 
@@ -65,6 +66,9 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     selected = _selected_groups(config)
+    for item in items:
+        if _ROOT_FIXTURE in item.fixturenames:
+            item.add_marker(pytest.mark.root)
     groups = {item: next((name for name in GROUPS if item.get_closest_marker(name)), "quick") for item in items}
     left_out = [item for item in items if groups[item] not in selected]
     items[:] = [item for item in items if groups[item] in selected]
@@ -72,6 +76,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     config.stash[_LEFT_OUT] = Counter(groups[item] for item in left_out)
     if hasattr(config, "workeroutput"):
         config.workeroutput["left_out"] = dict(config.stash[_LEFT_OUT])
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("root") and os.geteuid() != 0:
+        pytest.skip("needs root")
 
 
 @pytest.hookimpl(optionalhook=True)

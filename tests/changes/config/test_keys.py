@@ -178,6 +178,7 @@ def test_parse_key_file_never_raises(text: str) -> None:
         assert_never_raises(parse_key_file, line)
 
 
+@pytest.mark.root
 async def test_snapshot_reports_authkey_file_attributes_and_missing_directories(tmp_path: Path) -> None:
     folder = tmp_path / "open"
     folder.mkdir()

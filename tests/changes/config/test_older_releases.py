@@ -107,6 +107,7 @@ def test_snapshot_script_is_valid_sh() -> None:
     assert "ask corosync-objctl -a" in SCRIPT.script.text
 
 
+@pytest.mark.root
 async def test_stop_does_not_signal_other_users_process_named_corosync(tmp_path: Path) -> None:
     proc = fake_proc(tmp_path)
     daemon, other = [await asyncio.create_subprocess_exec("sleep", "60") for _ in range(2)]
@@ -125,6 +126,7 @@ async def test_stop_does_not_signal_other_users_process_named_corosync(tmp_path:
                 await process.wait()
 
 
+@pytest.mark.root
 async def test_sysv_stop_succeeds_if_no_daemon_remains(tmp_path: Path) -> None:
     proc = fake_proc(tmp_path)
     fake_process(proc, 8, "corosync", owner=65534)

@@ -117,7 +117,7 @@ async def test_start_pacemaker_accepts_online_standby_or_maintenance(
     if has_rejoined:
         await start_pacemaker(NodePlan("node1"), machines["node1"])
     else:
-        with pytest.raises(WorkError, match="rejoin"):
+        with pytest.raises(WorkError, match="join"):
             await start_pacemaker(NodePlan("node1"), machines["node1"])
 
 

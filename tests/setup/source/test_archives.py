@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import gzip
 import hashlib
-import shutil
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ from corotui.setup.source.archives import fetch, fetch_all, fetch_on_node, fetch
 from corotui.setup.source.build_user import BuildUser
 from corotui.setup.source.releases import Release
 from tests.support.fake_shell import FakeShell, local_processes
+from tests.support.programs import installed
 from tests.support.source.http_servers import Site, http_server
 
 DATA = b"an archive" * 20_000
@@ -152,7 +152,7 @@ def tools(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     folder = tmp_path / "bin"
     folder.mkdir()
     for name in (request.param, "sh", "mktemp", "chmod", "rm", "sha256sum", "cat"):
-        (folder / name).symlink_to(str(shutil.which(name)))
+        (folder / name).symlink_to(installed(name))
     # The test machine has no build account, so these stubs run its commands as the current user.
     for name, body in {"runuser": 'shift 3; exec "$@"', "env": 'shift; exec /usr/bin/env "$@"'}.items():
         (folder / name).write_text(f"#!/bin/sh\n{body}\n")

@@ -59,7 +59,7 @@ async def test_local_node_uses_interfaces_from_netifaces(monkeypatch: pytest.Mon
     monkeypatch.setattr(netifaces, "interfaces", lambda: ["only0", "lo"])
     both = {"lo": [{"addr": "127.0.0.1", "mask": "255.0.0.0"}], "only0": [{"addr": "10.9.9.9", "netmask": "255.0.0.0"}]}
     monkeypatch.setattr(netifaces, "ifaddresses", lambda name: {netifaces.InterfaceType.AF_INET: both[name]})
-    facts = await gather_facts(LocalShell(Node("here", "localhost", local=True)))
+    facts = await gather_facts(LocalShell(Node("here", "localhost", local=True), uses_sudo=False))
     assert facts.interfaces == (
         replace(lo, addresses=lo.addresses[:1]),
         Interface("only0", addresses=facts.interfaces[1].addresses),

@@ -120,6 +120,7 @@ def file_lines(path: Path, since: float, until: float) -> list[str]:
 @pytest.mark.parametrize(
     "form", ["%Y-%m-%d %H:%M:%S", "%Y/%m/%d %H:%M:%S", "[%a %b %d %H:%M:%S.1 %Y]", "1:M %d %b %Y %T"]
 )
+@pytest.mark.root
 def test_log_file_is_read_for_the_period_only(tmp_path: Path, form: str) -> None:
     now = time.time()
     ages = {"yesterday": 86400 + 100, "before": 200, "inside": 100, "after": 0}
@@ -128,6 +129,7 @@ def test_log_file_is_read_for_the_period_only(tmp_path: Path, form: str) -> None
     assert [line.split()[-1] for line in file_lines(path, now - 110, now - 90)] == ["inside"]
 
 
+@pytest.mark.root
 def test_log_file_without_times_is_read_only_if_it_ends_in_the_period(tmp_path: Path) -> None:
     path = tmp_path / "app.log"
     path.write_text("it broke\n")
