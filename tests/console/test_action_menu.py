@@ -90,4 +90,4 @@ async def test_open_menu_enables_its_actions_when_a_query_ends() -> None:
         await ui.become(overviews.database())
         assert [key.key for key in menu.offered] == listed
         assert not next(key for key in menu.offered if key.key == "R").disabled_reason
-        assert "gathering facts" not in ui.words
+        await ui.until(lambda: "gathering facts" not in ui.words)  # the repaint can follow later
