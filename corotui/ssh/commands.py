@@ -2,7 +2,7 @@
 
 The user's login shell receives a single line:
 
-    env LC_ALL=C [sudo -S -k -p PROMPT --] sh -c 'PREAMBLE; exec [timeout -s KILL N] sh -c COMMAND'
+    env LC_ALL=C [sudo -kS -p PROMPT --] sh -c 'PREAMBLE; exec [timeout -s KILL N] sh -c COMMAND'
 
 The preamble prints a sentinel to stdout, and the sentinel with its process ID and process group to stderr. Any output
 before the sentinel comes from the login shell's startup files or from sudo, not from the command. sudo prints PROMPT
@@ -703,7 +703,8 @@ Remove quoted text from the line before matching.
 
 def wrap(command: CommandRun, *, sudo: bool) -> str:
     """Return the complete line that is sent to the login shell to run a command."""
-    prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
+    # The env of uutils 0.0.30 takes any argument that begins with -S for its own option, so -k comes first.
+    prefix = ["sudo", "-kS", "-p", command.prompt.decode(), "--"] if sudo else []
     return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", wrapper_script(command))
 
 

@@ -43,7 +43,7 @@ RELEASES = ["unstable", pytest.param("trixie", marks=pytest.mark.acceptance)]
 """Debian 13 has uutils 0.0.30, and unstable a later release than Ubuntu 26.04."""
 
 
-@pytest.fixture(params=RELEASES)
+@pytest.fixture(params=RELEASES, scope="module")
 def nodes(request: pytest.FixtureRequest) -> Iterator[PracticeCluster]:
     name = f"t{os.getpid()}-tools"
     try:
@@ -63,10 +63,13 @@ def new_directory(practice: PracticeCluster, path: Path, key: Path) -> Path:
     return path
 
 
-def check_limit(practice: PracticeCluster) -> None:
+def test_hung_tool_is_ended_and_named(nodes: PracticeCluster, request: pytest.FixtureRequest) -> None:
+    if nodes.shape.release == "trixie":
+        reason = "`timeout -s KILL` of uutils 0.0.30 sends no signal, and waits for the tool"
+        request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=True))
     script = with_functions("x=$(limit 1 sh -c 'sleep 30; :' 2>&1) || echo $? $x\necho input | limit 5 cat")
     began = time.monotonic()
-    assert inside(practice, "node1", "sh -s", stdin=script).split() == ["124", "hung", "sh", "1", "input"]
+    assert inside(nodes, "node1", "sh -s", stdin=script).split() == ["124", "hung", "sh", "1", "input"]
     assert time.monotonic() - began < 25, "the child of the tool kept the pipe open"
 
 
@@ -77,10 +80,9 @@ def check_sudo_password(practice: PracticeCluster, path: Path) -> None:
 
 
 def test_set_up_doctor_restart_and_reboot(nodes: PracticeCluster, tmp_path: Path) -> None:
-    versions = "timeout --version; sudo --version; command -v python3 || echo no-python"
+    versions = "timeout --version; sudo --version 2>&1; command -v python3 || echo no-python"
     assert all(word in inside(nodes, "node1", versions) for word in ("timeout", "sudo-rs", "no-python"))
     assert "GNU" not in inside(nodes, "node1", versions)
-    check_limit(nodes)
 
     rejected = new_directory(nodes, tmp_path / "ed25519", nodes.directory / "practice_key")
     assert "FIPS" in corotui("check", rejected, "--accept-new-host-keys").stderr

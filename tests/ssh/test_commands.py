@@ -204,7 +204,7 @@ async def test_command_wrapper_preserves_quoted_words(word: str) -> None:
 
 async def test_sudo_reads_the_password_from_stdin_and_caches_nothing() -> None:
     run = CommandRun("true", True)
-    assert wrap(run, sudo=True).startswith(f"env LC_ALL=C sudo -S -k -p {run.prompt.decode()} -- sh -c ")
+    assert wrap(run, sudo=True).startswith(f"env LC_ALL=C sudo -kS -p {run.prompt.decode()} -- sh -c ")
 
 
 def test_kill_command_targets_process_groups_and_never_all_processes() -> None:

@@ -20,10 +20,10 @@ from tests.support.ssh.scripted_operator import Operator, text
 from tests.support.terminal import Terminal, terminal
 
 SUDO = """#!/bin/sh
-# a fake sudo that prompts for a password: sudo -S -k -p PROMPT -- COMMAND
-printf %s "$4" >&2
+# a fake sudo that prompts for a password: sudo -kS -p PROMPT -- COMMAND
+printf %s "$3" >&2
 IFS= read -r password
-shift 5
+shift 4
 [ "${#password}" = 1000 ] || exit 1
 exec "$@"
 """
