@@ -43,7 +43,7 @@ class StepReporter:
     """Prints the events of a command: one line on stderr per finished step, or every event as JSON with --json.
 
     A step normally finishes with an event that has no node. A step without such an event finishes when all its nodes
-    have finished and the next step begins. On a terminal, the running step is shown in the status line.
+    have finished, and the next step begins or the work ends. On a terminal, the status line shows the running step.
 
     With `prints_waits`, a line is printed at regular intervals while the command is waiting, also into a pipe.
     """
@@ -87,6 +87,8 @@ class StepReporter:
 
     def activity(self, text: str) -> None:
         """Show an activity such as "connecting" in the status line, if no step is running."""
+        if not text:
+            self._write_finished()
         if not self._verbose and not self._steps:
             self._out.show_status(f"  {text} ..." if text else "")
 
@@ -135,10 +137,13 @@ class StepReporter:
     def _print_node_line(self, node: str | None, text: str) -> None:
         self._out.info(f"  {node or 'all':{_COLUMN}} {text}")
 
-    def _change_step(self, event: StepChanged) -> None:
+    def _write_finished(self, *, current: str = "") -> None:
         for step, cells in list(self._steps.items()):
-            if step != event.step and all(cell.state in _ENDED for cell in cells.values()):
+            if step != current and all(cell.state in _ENDED for cell in cells.values()):
                 self._write(step)
+
+    def _change_step(self, event: StepChanged) -> None:
+        self._write_finished(current=event.step)
         is_over = event.node is None and event.state in _ENDED
         is_repeated = event.step in self._written and event.step not in self._steps and not event.detail
         if is_over and is_repeated:

@@ -91,6 +91,12 @@ class Rollout(Operations):
             self.store.update(progress=None)
         return plan
 
+    def dismiss_result(self) -> None:
+        """Clear the progress of a rollout that has ended, unless it is needed for a recovery."""
+        progress = self.state.progress_of(Step.ROLLOUT)
+        if progress is not None and not progress.running and not self.state.recoverable:
+            self.store.update(progress=None)
+
     async def plan_request(self, request: Request, options: PlanOptions | None = None) -> Plan:
         """Return the plan for a request. Changes nothing, except that an upgrade refreshes the package lists.
 

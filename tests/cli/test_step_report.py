@@ -108,6 +108,16 @@ def test_each_restarted_node_is_printed_immediately(capsys: pytest.CaptureFixtur
     assert capsys.readouterr().err == ""
 
 
+def test_finished_step_is_printed_when_its_work_ends(capsys: pytest.CaptureFixture[str]) -> None:
+    reporter = StepReporter(Output(json=False), verbose=False)
+    for event in step("fix", NAMES[:1]):
+        reporter.event(event)
+    reporter.activity("fixing")
+    assert capsys.readouterr().err == ""  # another node may follow
+    reporter.activity("")
+    assert capsys.readouterr().err == "✓ fix         node1  0.4 s\n"
+
+
 @pytest.mark.parametrize(
     ("event", "words"),
     [

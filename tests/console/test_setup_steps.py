@@ -42,3 +42,10 @@ async def test_failure_of_a_rollout_stays_whole_after_leaving_the_step():
     async with console(replace(states.rolling(running=False, error=error), error="")) as ui:
         await ui.press("left", "right")
         assert ui.text.count("last-word") == 1
+
+
+async def test_planning_again_replaces_the_failure_of_a_rollout():
+    async with console(replace(states.rolling(running=False, error="The cluster did not form."), error="")) as ui:
+        assert ("dismiss_result",) not in ui.workflow.calls
+        await ui.press("r")
+        assert ui.workflow.calls[-2:] == [("dismiss_result",), ("plan",)]

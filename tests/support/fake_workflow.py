@@ -234,6 +234,9 @@ class FakeWorkflow(Workflow):
         await self._work("plan")
         return self.state.plan
 
+    def dismiss_result(self) -> None:
+        self._call("dismiss_result")
+
     async def plan_request(self, request: Request, options: PlanOptions = DEFAULT_OPTIONS) -> Plan:
         await self._work("plan_request", request)
         if isinstance(request, ConfRequest):

@@ -176,6 +176,10 @@ async def test_failed_rollout_raises_and_shows_its_error(workflow: Workflow, mac
     assert "No space left" in workflow.state.error
     assert raised.value.node == "node3"
     assert workflow.state.outcome is None
+    await workflow.rollout.plan()
+    assert workflow.state.rollout_progress.error
+    workflow.rollout.dismiss_result()
+    assert workflow.state.rollout_progress is None
 
 
 @pytest.mark.usefixtures("configured")

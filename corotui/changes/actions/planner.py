@@ -32,7 +32,7 @@ from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.stages import Stage
-from corotui.engine.predict.takeovers import agent_warnings, former_primary_risks, has_election, locked_out
+from corotui.engine.predict.takeovers import agent_warnings, has_election, locked_out, takeover_risks
 from corotui.errors import WorkError
 from corotui.monitor.expected import expected_ring
 from corotui.ssh.fanout import Shells
@@ -190,7 +190,7 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
         prediction = Prediction(
             tuple(action for simulation in simulations for action in simulation.actions),
             expectations[-1],
-            risks=(*forecast.risks, *former_primary_risks(sample.cib.config, simulations)),
+            risks=(*forecast.risks, *takeover_risks(sample.cib.config, simulations)),
             services=simulated_impacts([Stage()] * len(simulations), simulations),
             data=() if plan.is_continuation else data_impacts(simulations, predictor.context.ready_commands),
         )

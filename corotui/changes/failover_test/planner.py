@@ -24,7 +24,7 @@ from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.engine.predict.prediction import failed_simulation, fault_impact, release_risks
 from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.stages import Stage
-from corotui.engine.predict.takeovers import former_primary_risks
+from corotui.engine.predict.takeovers import takeover_risks
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataImpact, crash_impacts, worst_data_impacts
@@ -122,7 +122,7 @@ def _impact(cases: Sequence[CasePlan], inputs: FailoverInputs, standbys: dict[st
             known = with_replicas_of(inputs.sample.state, simulations)
             data += data_impacts(known, inputs.ready_commands)
             waiting |= {item.service for item in simulated_impacts([Stage()] * len(known), known) if item.writes_wait}
-            risks += former_primary_risks(inputs.sample.cib.config, simulations[:1])
+            risks += takeover_risks(inputs.sample.cib.config, simulations[:1])
     return replace(
         fault_impact(inputs.evidence.stack.layers, simulated, _resets(cases, inputs)),
         services=tuple(_service_impacts(cases, inputs, waiting)),

@@ -22,7 +22,7 @@ from corotui.engine.predict.prediction import Predictor, failed_simulation
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
-from corotui.engine.predict.takeovers import former_primary_risks
+from corotui.engine.predict.takeovers import takeover_risks
 from corotui.errors import WorkError
 from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import Shells
@@ -98,7 +98,7 @@ async def predict_remedies(
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
         return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
     actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
-    risks = (*prediction.risks, *former_primary_risks(cib.config, [simulation]))
+    risks = (*prediction.risks, *takeover_risks(cib.config, [simulation]))
     prediction = await predictor.with_services(prediction, [simulation], cib, shells)
     impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks))
     return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings

@@ -34,7 +34,7 @@ from corotui.engine.predict.prediction import Prediction, Predictor, failed_simu
 from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.situation import Situation
-from corotui.engine.predict.takeovers import agent_warnings, former_primary_risks, has_election
+from corotui.engine.predict.takeovers import agent_warnings, has_election, takeover_risks
 from corotui.engine.requests import ServiceRequest, StartOrder
 from corotui.errors import WorkError
 from corotui.monitor.expected import ExpectedRing
@@ -217,7 +217,7 @@ def _prediction(simulated: SimulatedCycles, sample: Sample, ready_commands: Mapp
         tuple(action for simulation in simulations for action in simulation.actions),
         Expectation(placements_of(simulations[-1].after), is_exact=not has_election(simulations)),
         tuple(agent_warnings(simulations)),
-        tuple(former_primary_risks(sample.cib.config, simulations)),
+        tuple(takeover_risks(sample.cib.config, simulations)),
         simulated_impacts(simulated.stages, simulations),
         data=data_impacts(simulations, ready_commands, checks_standbys=True),
     )

@@ -21,12 +21,16 @@ from corotui.stack.pacemaker.values import version_numbers
 Numbers = tuple[int, ...]
 """A release or a feature set of Pacemaker. Empty if it is unknown."""
 
+_DISABLED_REPOSITORIES = "".join(
+    f"disabled_{tool}() {{ {disabled_repository(tool, PackageUse.CLUSTER)}; }}\n" for tool in ("dnf", "yum")
+)
 # A daemon's own executable still has the running version after its package was upgraded. If its libraries are gone,
 # Pacemaker 2.1.5 and later also have the feature set in a node attribute (daemons/controld/controld_join_client.c).
 # `offers` prints "NAME VERSION" from the cached lists. Pinned, held, excluded and locked packages are left out.
 # `check-update` exits with 100 if there are updates (dnf(8)). zypper's columns end in name, current, available, arch.
 _VERSIONS = FramedScript(
-    r"""
+    _DISABLED_REPOSITORIES
+    + r"""
 running() {
     set -- "$2" $(daemon_pids "$1")
     [ -n "$2" ] && limit 5 "$PROC/$2/exe" "$1"
@@ -45,7 +49,7 @@ offers() {
             $1 == "Candidate:" && !index(held, name) { sub(/:$/, "", name); print name, $2 }' ;;
     dnf | yum)
         # A disabled repository has no cache. The operator's command may enable it.
-        repository=$(case $1 in dnf) DISABLED_DNF ;; *) DISABLED_YUM ;; esac)
+        repository=$("disabled_$1")
         source=-C
         [ -z "$repository" ] || source=--enablerepo=$repository
         found=$(limit 30 "$1" -q "$source" '--setopt=*.skip_if_unavailable=0' check-update pacemaker corosync)
@@ -61,9 +65,7 @@ section installed limit 5 pacemakerd --features
 section running running_pacemaker
 section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"
-""".replace("DISABLED_DNF", disabled_repository("dnf", PackageUse.CLUSTER)).replace(
-        "DISABLED_YUM", disabled_repository("yum", PackageUse.CLUSTER)
-    ),
+""",
     name="stack-versions",
     seconds=55.0,
     reuse_shell=True,

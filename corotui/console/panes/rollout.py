@@ -313,7 +313,7 @@ class RolloutPane(StepPane):
         about_keep = "choose whether a failed change is kept or rolled back"
         about_key = "use another node's authkey if the nodes have different keys"
         keep = "revert on failure" if state.plan_options.keep_failed else "keep on failure"
-        plan = KeyBinding("r", "plan again", self._plan, "compare the nodes again", busy or no_conf)
+        plan = KeyBinding("r", "plan again", self._plan_again, "compare the nodes again", busy or no_conf)
         go_back = partial(self.confirm_change, partial(changes.plan_restore, self.console))
         restore = KeyBinding("b", "roll back", go_back, about_restore, reason or state.no_earlier_conf)
         roll_back = partial(self.start, partial(changes.recover, self.console, undo=True))
@@ -341,6 +341,10 @@ class RolloutPane(StepPane):
 
     def _plan(self) -> None:
         self.start(self.workflow.rollout.plan)
+
+    def _plan_again(self) -> None:
+        self.workflow.rollout.dismiss_result()  # on a small screen, it would hide the new plan
+        self._plan()
 
     def _drop_proposal(self) -> None:
         self.workflow.members.drop_proposal()

@@ -40,9 +40,9 @@ from corotui.engine.predict.stages import Stage, stages_of
 from corotui.engine.predict.takeovers import (
     agent_warnings,
     final_demotions,
-    former_primary_risks,
     has_election,
     late_block_risk,
+    takeover_risks,
 )
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
@@ -251,7 +251,7 @@ class Predictor:
             *leftover_fencing(original.config, self._named(self.impact.removed)),
             *agent_warnings(simulations),
         )
-        risks += former_primary_risks(original.config, simulations)
+        risks += takeover_risks(original.config, simulations)
         services = simulated_impacts(self.stages, simulations, () if self.impact.removed else self.impact.stopped)
         if prediction.expectation is not None and not prediction.expectation.is_exact:
             services = tuple(service.repeated(len(self.impact.restarted)) for service in services)

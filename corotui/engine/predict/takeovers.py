@@ -48,9 +48,12 @@ def agent_warnings(simulations: Sequence[Simulation]) -> Iterator[str]:
             )
 
 
-def former_primary_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
-    """Yield a risk for each takeover that ends the replication. It is an error if the plan needs a second takeover."""
-    yield from address_risks(cib, simulations)
+def takeover_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
+    """Yield a risk for each takeover that leaves an address behind or ends the replication.
+
+    The latter is an error if the plan needs a second takeover.
+    """
+    yield from _address_risks(cib, simulations)
     for name, history in _takeovers(simulations).items():
         traits = traits_of(history[0].agent)
         former = format_list(history[0].promoted)
@@ -71,7 +74,7 @@ def former_primary_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterato
             yield StackRisk(NEEDS_REGISTRATION, Severity.ERROR, message, advice)
 
 
-def address_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
+def _address_risks(cib: Cib, simulations: Sequence[Simulation]) -> Iterator[StackRisk]:
     """Yield a risk for each address that a takeover leaves behind."""
     known = {tie.name for tie in broken_ties(simulations[0].before, cib)}
     for simulation in simulations:

@@ -7,7 +7,7 @@ import pytest
 from corotui.cluster.finding import Severity
 from corotui.engine.approve.overrides import impact_refusals
 from corotui.engine.predict.impact import Impact
-from corotui.engine.predict.takeovers import agent_warnings, former_primary_risks
+from corotui.engine.predict.takeovers import agent_warnings, takeover_risks
 from corotui.stack.pacemaker.cib_history import NodeAttribute
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
@@ -131,8 +131,8 @@ async def test_hana_takeover_needs_registration_unless_it_is_automated(
     score = NodeAttribute("node1", "master-db", "100")
     second = await tools.simulate(first.cib, starting=("node1",), stopping=("node2",), gains_attributes=(score,))
     config = first.cib.config
-    assert [risk.severity for risk in former_primary_risks(config, [first])] == one_takeover
-    assert [risk.severity for risk in former_primary_risks(config, [first, second])] == two_takeovers
+    assert [risk.severity for risk in takeover_risks(config, [first])] == one_takeover
+    assert [risk.severity for risk in takeover_risks(config, [first, second])] == two_takeovers
     assert not list(agent_warnings([first]))
 
 
