@@ -1,13 +1,11 @@
 """A pytest plugin that records, from a release's own tests, an input for each finding code and each refusal code.
 
-    cd RELEASE_TREE
-    export PYTHONPATH=.:CHECKOUT/tests/support/recorders
-    python -m pytest -p codes --record-to CHECKOUT/tests/released/VERSION -m "not nodes and not slow" \\
-        tests/doctor tests/network tests/prerequisites tests/ring tests/review tests/rollout tests/stack
+    python -m pytest -p tests.support.recorders.codes --record-to tests/released/VERSION -m "not nodes and not slow" \\
+        tests/changes tests/diagnosis tests/engine tests/monitor tests/setup tests/stack
 
 Whenever the release creates a finding or a refusal, the plugin keeps the arguments of the checks on the call stack.
-At the end it runs the release's checks on them again, and writes the most specific input of each check and code to
-codes.json.xz. tests/support/released_replay.py runs today's checks on these inputs.
+At the end it runs the checks on them again, and writes the most specific input of each check and code to codes.json.xz.
+tests/support/released_replay.py runs a later version's checks on these inputs.
 """
 
 from __future__ import annotations
@@ -20,57 +18,57 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
-from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from corotui.changes.config.plan.link_refusals import find_link_refusals
+from corotui.changes.config.plan.members import MemberPlanner
+from corotui.changes.config.plan.new_nodes import plan_additions
+from corotui.changes.config.plan.planner import make_plan
+from corotui.changes.config.plan.services import make_service_plan
+from corotui.changes.config.plan.upgrade import make_upgrade_plan
+from corotui.cluster.finding import Finding
+from corotui.diagnosis.doctor.diagnose import diagnose
+from corotui.diagnosis.doctor.report import Bundle, read_document, write_document
+from corotui.diagnosis.resets.consequences import StackRisk
+from corotui.diagnosis.resets.risks import transition_risks
+from corotui.diagnosis.review.evaluate import make_review
+from corotui.engine.approve.overrides import impact_refusals
+from corotui.engine.approve.refusal import Refusal
+from corotui.monitor.membership import merge_views
+from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.resources import with_pacemaker
+from corotui.setup.network import findings as network
+from corotui.setup.network.probe_report import report_probe
+from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites.bonds import bond_findings
+
 Call = tuple[str, dict[str, Any]]
-"""A function as "module:name" below corotui, and its arguments."""
+"""The name of a check, and its arguments."""
 
-CHECKS = {
-    "doctor.diagnose:diagnose": "doctor",
-    "prerequisites:findings": "prerequisites",
-    "prerequisites.checks:findings": "prerequisites",
-    "network.findings:findings": "network",
-    "network.causes.report.probe_report:report_probe": "probe",
-    "network.probe_report:report_probe": "probe",
-    "ring.membership:merge_views": "status",
-    "ring.resources:with_pacemaker": "pacemaker",
-    "ring.qdevice.findings:find_qdevice_faults": "qdevice",
-    "ring.qdevice:find_qdevice_faults": "qdevice",
-    "rollout.plan.planner:make_plan": "apply plan",
-    "rollout.members.judge:complete": "member plan",
-    "rollout.plan.members:complete": "member plan",
-    "rollout.links.removal:find_link_refusals": "link plan",
-    "rollout.plan.refusals:find_link_refusals": "link plan",
-    "rollout.plan.link_refusals:find_link_refusals": "link plan",
-    "rollout.lifecycle.plan:make_service_plan": "service plan",
-    "rollout.plan.services:make_service_plan": "service plan",
-    "rollout.plan.planner:make_service_plan": "service plan",
-    "rollout.lifecycle.upgrade:make_upgrade_plan": "upgrade plan",
-    "rollout.plan.planner:make_upgrade_plan": "upgrade plan",
-    "rollout.plan.upgrade:make_upgrade_plan": "upgrade plan",
-    "rollout.lifecycle.key_rotation:make_key_plan": "key plan",
-    "rollout.plan.new_nodes:plan_additions": "addition plan",
-    "rollout.overrides:impact_refusals": "impact plan",
-    "prerequisites.bonds:bond_findings": "bonds",
-    "review.evaluate:make_review": "review",
-    "stack.risks:transition_risks": "risks",
+CHECKS: dict[str, Callable[..., Any]] = {
+    "doctor": diagnose,
+    "prerequisites": prerequisites.findings,
+    "network": network.findings,
+    "probe": report_probe,
+    "status": merge_views,
+    "pacemaker": with_pacemaker,
+    "qdevice": find_qdevice_faults,
+    "apply plan": make_plan,
+    "member plan": MemberPlanner.complete,
+    "link plan": find_link_refusals,
+    "service plan": make_service_plan,
+    "upgrade plan": make_upgrade_plan,
+    "addition plan": plan_additions,
+    "impact plan": impact_refusals,
+    "bonds": bond_findings,
+    "review": make_review,
+    "risks": transition_risks,
 }
-"""Function of a release -> name of the check in the recording."""
-
-CLASSES = (
-    "cluster.finding:Finding",
-    "rollout.model:Refusal",
-    "rollout.overrides:Refusal",
-    "rollout.refusal:Refusal",
-    "stack.risks:StackRisk",
-    "stack.consequences:StackRisk",
-)
-"""The classes that have a code. A release has only some of them."""
+"""The checks by their names in the recording."""
+_CHECK_NAMES = {function.__code__: name for name, function in CHECKS.items()}
 
 NO_SPACE = "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)"
 LOST = {"arrived": 0, "milliseconds": None, "round_trips": None, "largest": None}
@@ -100,7 +98,6 @@ VARIATIONS: tuple[tuple[str, str, dict[str, Any]], ...] = (
     ("review", "Ring", {"healthy": False}),
     ("review", "Sbd", {"is_enabled": False}),
     ("apply plan", "KeyChoice", {"source": "node9"}),
-    ("key plan", "NodeSnapshot", {"conf": None}),
 )
 """Check, class and field values for the codes that no test of a release triggers. Unknown fields are ignored."""
 _VARIED_CALLS = 12  # per variation
@@ -115,8 +112,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure() -> None:
     counts: Counter[tuple[str, str]] = Counter()
-    for kind in set(filter(None, map(_find_class, CLASSES))):
-        kind("", "", "", "")  # fba7141e generates __init__ on first use
+    for kind in (Finding, Refusal, StackRisk):
+        kind("", "", "", "")  # __init__ is generated on first use
         kind.__init__ = _capturing(kind.__init__, counts)
 
 
@@ -124,21 +121,13 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     record(_calls, session.config.getoption("--record-to"))
 
 
-def _find_class(name: str) -> type | None:
-    module, _, class_name = name.partition(":")
-    try:
-        return getattr(import_module(f"corotui.{module}"), class_name, None)
-    except ModuleNotFoundError:
-        return None
-
-
 def _capturing(initialize: Callable[..., None], counts: Counter[tuple[str, str]]) -> Callable[..., None]:
     def capture(self: Any, *arguments: Any, **keywords: Any) -> None:
         initialize(self, *arguments, **keywords)
         frame = sys._getframe()
         while frame := frame.f_back:
-            name = f"{frame.f_globals.get('__name__', '').removeprefix('corotui.')}:{frame.f_code.co_name}"
-            if name in CHECKS and counts[name, self.code] < _CALLS_PER_CODE:
+            name = _CHECK_NAMES.get(frame.f_code)
+            if name and counts[name, self.code] < _CALLS_PER_CODE:
                 counts[name, self.code] += 1
                 given = inspect.getargvalues(frame)
                 _calls.append((name, {key: given.locals[key] for key in given.args}))
@@ -150,12 +139,12 @@ def record(calls: Iterable[Call], out: Path) -> None:
     """Write the input with the fewest other codes for each check and code."""
     by_check: dict[str, list[Call]] = defaultdict(list)
     for name, arguments in calls:
-        by_check[CHECKS[name]].append((name, arguments))
+        by_check[name].append((name, arguments))
     recording = {}
     for check, own_calls in sorted(by_check.items()):
         inputs = {}
         for group in (own_calls, _varied_calls(check, own_calls)):
-            results = sorted((_evaluate(check, *call) for call in group), key=lambda result: len(result[0]))
+            results = sorted((_evaluate(*call) for call in group), key=lambda result: len(result[0]))
             for codes, given in results:
                 for code in codes:
                     inputs.setdefault(code, given)
@@ -191,7 +180,7 @@ def _vary(value: Any, class_name: str, changes: Mapping[str, Any]) -> Any:
     return replace(value, **values)
 
 
-def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str], object]:
+def _evaluate(check: str, arguments: dict[str, Any]) -> tuple[set[str], object]:
     """Run the release's check. Return the codes that it emits, and its input as JSON."""
     if check == "doctor":
         return _evaluate_report(arguments["context"])
@@ -203,10 +192,7 @@ def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str
         former = {node: found if is_dataclass(found) else None for node, found in judgement.former.by_node.items()}
         arguments = {"inputs": judgement.inputs, "request": judgement.request, "former": former}
     else:
-        module, _, function = name.partition(":")
-        result = getattr(import_module(f"corotui.{module}"), function)(**arguments)
-    if check == "apply plan":
-        arguments = {"given": arguments.get("given", arguments)}  # fba7141e passes the fields one by one
+        result = CHECKS[check](**arguments)
     if check == "review":
         arguments = {"evidence": arguments["evidence"], "simulations": list(arguments["simulations"].items())}
     found = result.refusals if hasattr(result, "refusals") else getattr(result, "findings", result)
@@ -215,12 +201,8 @@ def _evaluate(check: str, name: str, arguments: dict[str, Any]) -> tuple[set[str
 
 
 def _evaluate_report(context: Any) -> tuple[set[str], object]:
-    if find_spec("corotui.doctor.bundle"):
-        reports = import_module("corotui.doctor.bundle.document")
-    else:
-        reports = import_module("corotui.doctor.report")
-    text = reports.write_document(reports.Bundle(context.cluster, context.nodes, context.conf), ())
-    findings = reports.read_document(text.encode(), "report.json").diagnose()
+    text = write_document(Bundle(context.cluster, context.nodes, context.conf), ())
+    findings = read_document(text.encode(), "report.json").diagnose()
     return {finding.code for finding in findings}, json.loads(text)
 
 

@@ -205,7 +205,7 @@ def _not_joined(
         deadtime = options.get("dc-deadtime", "")
         youngest = min(other.pacemaker_host.uptime or uptime for other in context.nodes if other.pacemaker_host)
         if (parse_seconds(deadtime) or 0) > max(uptime, _JOIN_TIME):
-            text = f"it waits for dc-deadtime={deadtime} before it elects a coordinator"
+            text = f"it waits for dc-deadtime={deadtime} before it elects a DC"
             reason = DaemonReason(text, "Wait, or lower the cluster option dc-deadtime.")
         elif youngest < _JOIN_TIME:
             return

@@ -62,7 +62,7 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
         why = "The review assumes that this fencing succeeds."
         yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor)
     if status is None and cib is not None and cib.agents and not evidence.has_unread_resources:
-        what = "Pacemaker is stopped or has no coordinator yet, so the effects on its resources are unknown."
+        what = "Pacemaker is stopped or has no DC yet, so the effects on its resources are unknown."
         yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor)
     for name in evidence.ring.members:
         failed = [f"`{query}`" for query in evidence.stack.of(name).unreadable]
