@@ -313,7 +313,7 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
 
 
 def _remedy_lines(remedy: Remedy) -> Iterator[str]:
-    """Yield the title, impact and commands of a remedy. "#" marks commands that run as root, and "$" all others."""
+    """Yield the title, impact and commands of a remedy."""
     node = (
         f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title and not remedy.pacemaker_change else ""
     )
@@ -322,11 +322,10 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
         yield Prose(f"      {remedy.full_consequence.removesuffix('.')}.")
     if remedy.manual:
         yield Prose(f"      {remedy.manual}")
-    prompt = f"{remedy.node or 'all'} {'#' if remedy.privileged else '$'}"
     if remedy.action is not None:
         yield f"      {remedy.node or 'all'}: {action_text(remedy.action)}"
     for command in remedy.shown_commands:
-        yield f"      {prompt} {command}"
+        yield f"      {remedy.prompt} {command}"
 
 
 def action_text(action: RemedyAction) -> str:

@@ -190,6 +190,11 @@ class Remedy:
         return (*self.commands, *self.manual_commands)
 
     @property
+    def prompt(self) -> str:
+        """The shell prompt before `shown_commands`, such as "node2 #". "#" means root, and "$" any user."""
+        return f"{self.node or 'all'} {'#' if self.privileged else '$'}"
+
+    @property
     def full_consequence(self) -> str:
         """The consequence, and how to revert the remedy."""
         return f"{self.consequence} {self.undo}".strip()

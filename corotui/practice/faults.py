@@ -3,14 +3,14 @@
 The scripts receive these environment variables:
 
     NODE     the name of the target node
-    ADDRESS  the target node's address on link 0
-    PEER     the next node's address on link 0
-    SPARE    an unused address on link 0
+    ADDRESS  the target node's address on the first network
+    PEER     the next node's address on that network
+    SPARE    an unused address on that network
     BMC      the address of the target node's BMC, if it has one
-    GATEWAY  the gateway's address on link 0
+    GATEWAY  the gateway's address on the first network
     PORTS    the knet ports, one per link (`5405` or `5405-5406`)
-    LAST     the network device of the last link
-    NODES    `address=name` of every node on link 0
+    LAST     the network device of the last network
+    NODES    `address=name` of every node on the first network
     KEEP     a directory on the node in which the fault saves data for healing
     FILES    the paths of the files that are backed up and restored
 """
@@ -401,7 +401,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "packet-loss-link",
-        "the network drops 30 % of the corosync packets sent to the node on link 0",
+        "the network drops 30 % of the corosync packets sent to the node on its first network",
         nft_table=on_wire("ip daddr $ADDRESS udp dport $PORTS numgen random mod 100 < 30 counter drop;\n"),
         needs_corosync=False,
         needs_links=2,
@@ -417,7 +417,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "link-down",
-        "the node's last link is down, while link 0 stays up",
+        "the node's interface to the last network is down, while the first network stays up",
         inject_steps=on_node("ip link set $LAST down"),
         heal_steps=on_node("ip link set $LAST up"),
         needs_corosync=False,
@@ -425,7 +425,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "queue-limited",
-        "the node's last link is limited to 500 bytes per second, and excess packets are dropped",
+        "the node's interface to the last network is limited to 500 bytes per second, and excess packets are dropped",
         inject_steps=on_node("tc qdisc replace dev $LAST root tbf rate 4kbit burst 1540 latency 50ms"),
         heal_steps=on_node("tc qdisc del dev $LAST root 2>/dev/null || true"),
         needs_corosync=False,
@@ -433,14 +433,14 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "interface-down",
-        "the node's link 0 interface is down, which also cuts off SSH",
+        "the node's interface to the first network is down, which also cuts off SSH",
         inject_steps=on_node("ip link set eth0 down"),
         heal_steps=on_node("ip link set eth0 up\nip route replace default via $GATEWAY\n"),
         needs_corosync=False,
     ),
     Fault(
         "mtu-differs",
-        "the node's link 0 interface has an MTU of 9000, but the network has an MTU of 1500",
+        "the node's first interface has an MTU of 9000, but the network has an MTU of 1500",
         inject_steps=on_node("ip link set eth0 mtu 9000"),
         heal_steps=on_node("ip link set eth0 mtu 1500\nsystemctl kill -s KILL corosync || true\n"),
         restarted_nodes=NodeScope.ALL,
@@ -463,7 +463,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "address-gone",
-        "the node's address on link 0 has changed, but SSH still reaches the node",
+        "the node's address on the first network has changed, but SSH still reaches the node",
         inject_steps=on_node(CHANGE_ADDRESS),
         heal_steps=on_node(RESTORE_ADDRESS),
         nft_table=(
@@ -545,7 +545,7 @@ FIREWALL_FAULTS = (
     ),
     Fault(
         "firewall-peer",
-        "the node's firewall drops traffic from the next node on link 0",
+        "the node's firewall drops traffic from the next node on the first network",
         inject_steps=on_node(
             add_table(
                 "peer",

@@ -171,6 +171,23 @@ async def test_doctor_leads_with_the_outage_and_keeps_enter_from_the_dangerous_w
         assert isinstance(ui.app.screen, ConfirmDialog) == opens_plan
 
 
+async def test_doctor_names_the_node_of_a_manual_command_and_copies_only_the_command() -> None:
+    line = " && ".join(f"step-{number} '/srv/a b'" for number in range(20))
+    finding = replace(console_states.FIREWALL, remedies=(Remedy("repair db", "node2", manual_commands=(line,)),))
+    async with console(replace(console_states.ring(healthy=False), doctor=(finding,))) as ui:
+        await ui.press("d")
+        assert "node2 # step-0" in ui.text
+        assert ui.session.screen.pane.text_to_copy()[0] == line
+
+
+async def test_doctor_does_not_count_a_past_incident_as_something_to_fix() -> None:
+    incident = Finding(Severity.WARNING, "incident", "node2 was fenced.", "node2")
+    async with console(replace(console_states.ring(), doctor=(incident,))) as ui:
+        await ui.press("d")
+        assert "node2 was fenced." in ui.text
+        assert "to fix" not in ui.text
+
+
 async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreachable() -> None:
     lost = Finding(Severity.ERROR, NODE_UNREACHABLE, "node3 cannot be reached.", console_states.FIREWALL.node)
     async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL, lost))) as ui:

@@ -41,6 +41,7 @@ from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_trouble
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
 from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.stability.text import describe_counts
 from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
@@ -53,10 +54,10 @@ from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.pacemaker.values import INFINITY
-from tests.support import console_states, overviews
+from tests.support import console_states, overviews, reviews
 from tests.support.overviews import DB, NODES, POWER, VIP, scores
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
-from tests.support.stability import paused, with_past
+from tests.support.stability import failed_link, paused, with_past
 from tests.support.states import NAMES, NOW
 
 
@@ -270,3 +271,12 @@ def test_last_line_of_a_change_has_the_health_of_the_services(
     print_outcome(Output(json=True, quiet=True), outcome, cluster_health(ring))
     last = json.loads(capsys.readouterr().out)
     assert (last["healthy"], last["health"]["state"], last["exit_code"]) == expected
+
+
+@pytest.mark.parametrize(
+    ("second", "place"),
+    [(("node3", 1), "(link 1 to node3)"), (("node2", 1), "(link 1)"), (("node3", 0), "link failures.")],
+)
+def test_counted_link_failures_name_what_they_have_in_common(second: tuple[str, int], place: str) -> None:
+    failures = (failed_link("node3", 1, 8000.0, 5.0), failed_link(*second, 8100.0, 5.0))
+    assert place in describe_counts(with_past(reviews.cluster().ring, 9000.0, *failures).stability)

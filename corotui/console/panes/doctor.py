@@ -13,7 +13,7 @@ from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.ring import render_events
-from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, PAST_CODES, Guidance
 from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
@@ -57,6 +57,8 @@ def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:
         step = f"{guidance.title}. Press Enter."
     elif guidance.alternative is not None:
         step += " If you cannot do that, press f."
+    elif guidance.remedy is not None and guidance.remedy.manual_commands:
+        step += " To copy the command, press y."
     return rows + context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
 
 
@@ -71,7 +73,17 @@ class DoctorPane(QueryPane):
         self.row_list.is_ranked = True  # a later result may put another cause above the preliminary one
 
     def summary(self, state: WorkflowState) -> str:
-        return summarize_findings(state.doctor) if state.doctor else ""
+        current = [finding for finding in state.doctor or () if finding.code not in PAST_CODES]
+        past = len(state.doctor or ()) - len(current)
+        return ", ".join(filter(None, (summarize_findings(current), f"{past} past" if past else "")))
+
+    def text_to_copy(self) -> tuple[str, str]:
+        """Return the commands of a manual fix. The screen wraps them, so they cannot be pasted from there."""
+        finding = find_selected(self.state.doctor or (), self.selected)
+        remedy = finding.remedies[0] if finding and finding.remedies else None
+        if remedy is None or remedy.is_automatic or not remedy.manual_commands:
+            return super().text_to_copy()
+        return "\n".join(remedy.manual_commands), f"the command for {remedy.node or 'all nodes'}"
 
     def result(self, state: WorkflowState) -> object:
         return state.doctor

@@ -92,7 +92,7 @@ def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
     if remedy.manual and not remedy.is_automatic:
         rows += context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     if context.shows_commands or not remedy.is_automatic:
-        rows += context.note(*remedy.shown_commands, first=faint("   $ "))
+        rows += context.note(*remedy.shown_commands, first=faint(f"   {remedy.prompt} "))
         if remedy.undo:
             rows += context.note(remedy.undo, first="   ")
     if remedy.risk is not Risk.NONE and remedy.consequence:

@@ -154,7 +154,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     ),
     KnownCause(
         general_checks.port_held,
-        explains=(LINK_DOWN, "daemon-stopped", "restarts"),
+        explains=(LINK_DOWN, "daemon-stopped", quorum.RESTARTS),
         explains_everywhere=(LINK_MISSING,),
     ),
     KnownCause(general_checks.disk_full, explains=(start_reasons.STATE,)),
@@ -280,7 +280,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(files.pings_outdated),
     KnownCause(_per_node(daemon.log_not_read, lambda node: node.reachable)),
     KnownCause(quorum.repeated_restarts, explains=("daemon-stopped", LINK_DOWN)),
-    KnownCause(quorum.recently_lost, explains=("restarts",)),
+    KnownCause(quorum.recently_lost, explains=(quorum.RESTARTS,)),
     KnownCause(packets.links_flap, explains=(LINK_DOWN, PACKET_LOSS, "interface-down", "no-carrier")),
     # What the daemons log, if nothing above accounts for it.
     KnownCause(logged_errors.ongoing_errors),

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
-from corotui.diagnosis.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST
+from corotui.diagnosis.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST, RESTARTS
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.diagnosis.doctor.symptoms import DAEMON_CODES
 from corotui.diagnosis.incidents.change_text import error_text
@@ -83,6 +84,8 @@ def _is_failure(incident: Incident) -> bool:
 
 def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
     """Return the findings, explained by the incidents, with a recent incident after the current problems."""
+    fenced = _repeatedly_fenced_for_resources(incidents, now)
+    findings = [item for item in findings if item.code not in (RECENTLY_LOST, RESTARTS) or item.node not in fenced]
     findings = list(_without_tested_losses(findings, incidents, now))
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
@@ -98,6 +101,18 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     current = [index for index, finding in enumerate(explained, 1) if _is_current_problem(finding)]
     explained.insert(max(current, default=0), _recent_finding(recent))
     return tuple(explained)
+
+
+def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:
+    """Return the nodes that have left because of a failed resource. The log of corosync does not show that reason."""
+    targets = Counter(
+        fencing.target
+        for incident in incidents
+        if incident.trigger.kind in (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED)
+        for fencing in incident.fencings
+        if fencing.outcome is FenceOutcome.SUCCEEDED and fencing.at >= now - _LOSS_PERIOD
+    )
+    return {node for node, count in targets.items() if count > 1}
 
 
 def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Iterator[Finding]:

@@ -23,7 +23,7 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
-from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.guidance import PAST_CODES, Guidance
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
@@ -40,8 +40,6 @@ from corotui.stack.replication.repair import DataDamage
 _DEVICE_DOWN = "fence-device-down"
 _SLOW_ACTION = "resource-action-slow"
 _FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents of databases advise
-_PAST = ("incident", "lost-lately")
-"""The codes of findings about what is over."""
 
 
 class _Urgency(IntEnum):
@@ -107,7 +105,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
 
 
 def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
-    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.code in _PAST or not finding.remedies:
+    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.code in PAST_CODES or not finding.remedies:
         return False
     first = finding.remedies[0]
     if first.is_automatic or first.manual_commands:

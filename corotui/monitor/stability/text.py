@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_list
@@ -43,12 +44,24 @@ def describe_instability(stability: Stability) -> str:
 def describe_counts(stability: Stability) -> str:
     """Return a sentence that counts the unplanned disturbances, and says for how much of the hour they are known."""
     counts = [count_losses(len(stability.losses))] if stability.losses else []
-    counts += [format_count(len(found), noun) for kind, noun in _NOUNS.items() if (found := stability.unplanned(kind))]
+    for kind, noun in _NOUNS.items():
+        if found := stability.unplanned(kind):
+            place = _common_link(found) if kind is DisturbanceKind.LINK_FAILURE else ""
+            counts.append(format_count(len(found), noun) + (f" ({place})" if place else ""))
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the log of a running corosync."
     period = "Last hour" if seconds >= _WHOLE_HOUR else f"Last hour, {format_age(seconds)} observed"
     return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}."
+
+
+def _common_link(failures: Sequence[Disturbance]) -> str:
+    """Return the link and the nodes that all failures have in common, or "" if several links have failed."""
+    first = failures[0]
+    if first.link is None or any(item.link != first.link for item in failures):
+        return ""
+    nodes = tuple(node for node in first.nodes if all(node in item.nodes for item in failures))
+    return _links(replace(first, nodes=nodes))
 
 
 def describe_margin(stability: Stability) -> str:

@@ -104,3 +104,12 @@ def test_archive_lists_only_its_unplanned_incidents(text, expected) -> None:
     files = Mock(log_set=lambda _: log_set(text))
     results, _ = incident_results(files, Mock(wraps=ErrorCollector(), is_excerpt=False), ["report.tar"], ())
     assert [(finding.code, finding.node) for finding in results.findings] == expected
+
+
+@pytest.mark.parametrize("code", ["lost-lately", "restarts"])
+def test_departures_are_not_blamed_on_a_script_or_the_network_if_the_node_was_fenced_each_time(code: str) -> None:
+    incidents = analyse(log_set(FAILED_RESOURCE, shifted(FAILED_RESOURCE, 300))).incidents
+    departures = Finding(Severity.WARNING, code, "b has left twice.", node="b")
+    assert [finding.code for finding in with_incidents([departures], incidents, START + 500)] == ["incident"]
+    assert code in [finding.code for finding in with_incidents([departures], incidents, START + 5000)]
+    assert code in [finding.code for finding in with_incidents([replace(departures, node="c")], incidents, START + 500)]

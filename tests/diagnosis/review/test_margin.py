@@ -23,11 +23,22 @@ def thin_margins(*disturbances: Disturbance, timeout: float = 3.65) -> list[Find
     return [finding for finding in review.findings if finding.code == "token-margin-thin"]
 
 
-@pytest.mark.parametrize(("seconds", "token"), [(1.0, 5000), (4.2, 18000), (19.0, 30000)])
-def test_proposed_timeout_tolerates_the_longest_pause_up_to_a_limit(seconds: float, token: int) -> None:
+@pytest.mark.parametrize(("seconds", "token"), [(1.0, 5000), (4.2, 18000), (7.2, 30000)])
+def test_proposed_timeout_tolerates_the_longest_pause(seconds: float, token: int) -> None:
     (finding,) = thin_margins(*paused("node1", NOW - 900, 1.0), *paused("node2", NOW - 60, seconds))
     (remedy,) = finding.remedies
     assert f"`token: {token}`" in remedy.manual
+
+
+@pytest.mark.parametrize("seconds", [8.5, 19.0])
+def test_cause_comes_first_if_no_timeout_would_cover_the_pause(seconds: float) -> None:
+    pause = paused("node2", NOW - 60, seconds)
+    (finding,) = thin_margins(*pause)
+    cause, timeout = finding.remedies
+    assert "`token: 30000`" in timeout.manual
+    assert "token:" not in cause.manual
+    (remaining,) = thin_margins(*pause, timeout=30.65)
+    assert remaining.remedies == (cause,)
 
 
 @pytest.mark.parametrize(

@@ -46,6 +46,7 @@ MANY_LOSSES = 3
 _RESTART_WINDOW = 60.0  # seconds
 _DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
 RECENTLY_LOST = "lost-lately"
+RESTARTS = "restarts"
 """Finding code reported when a node failed recently and has rejoined."""
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
@@ -310,7 +311,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         if len(recent) >= MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
             yield Finding(
                 Severity.WARNING,
-                "restarts",
+                RESTARTS,
                 f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
                 node=name,
                 why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",

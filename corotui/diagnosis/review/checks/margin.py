@@ -22,6 +22,11 @@ _RESERVE = 1.1  # so that the same interruption does not cause the same advice a
 _ROUNDING = 0.001
 _PROXMOX_WATCHDOG = 60
 _MAX_EVIDENCE = 5
+_REMOVE_CAUSE = Remedy(
+    "remove the cause of the interruptions",
+    manual=f"No usual token timeout (at most {format_timer(_LONGEST_TOKEN)}) is certain to cover them. Look for a "
+    "snapshot, a live migration, swapping or a network failure at those times.",
+)
 
 
 def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
@@ -38,7 +43,11 @@ def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
         return
     longest = max(lengths[item] for item in near)
     wanted = min(_LONGEST_TOKEN, max(1.5 * timeout, _RESERVE * longest / share))
-    remedies = (_raise_token(evidence, timeout, wanted, tolerated),) if wanted > timeout else ()
+    remedies = []
+    if longest > share * max(wanted, timeout):
+        remedies.append(_REMOVE_CAUSE)
+    if wanted > timeout:
+        remedies.append(_raise_token(evidence, timeout, wanted, tolerated))
     yield Finding(
         Severity.WARNING,
         "token-margin-thin",
@@ -47,7 +56,7 @@ def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
         why="The ring needs the rest of the timeout to recover. A lost token is the last warning before a node is "
         "removed. `corotui why` shows what the nodes were doing.",
         evidence=_evidence(near[-_MAX_EVIDENCE:]),
-        remedies=remedies,
+        remedies=tuple(remedies),
     )
 
 
