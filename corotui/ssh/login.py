@@ -281,11 +281,11 @@ class ClientKeys:
                 self.notes.append(f"{path} is a hardware security key, which corotui can only use through an agent")
                 continue
             if pairs := self._load_key_pairs(path, encrypted):
-                self.tried.append(f"key {path}")
+                self.tried.append(f"key file {path}")
                 yield self._offer(pairs)
         for path in encrypted:
             if pairs := await self._load_encrypted(path):
-                self.tried.append(f"key {path}")
+                self.tried.append(f"key file {path}")
                 yield self._offer(pairs)
 
     def _offer(self, pairs: Sequence[asyncssh.SSHKeyPair]) -> Sequence[asyncssh.SSHKeyPair]:

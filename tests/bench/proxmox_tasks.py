@@ -302,10 +302,11 @@ def unparsable_file(trial: Trial) -> None:
 
 @task
 def pmxcfs_stopped(trial: Trial) -> None:
+    """The login on node3 fails (exit code 3) if root's key is only in /etc/pve. Otherwise, the plan is refused."""
     trial.on("node3", "systemctl stop pve-cluster")
     trial.set_token()
-    trial.run("apply DIR --yes", 4)
-    trial.run("restart DIR --yes", 4)
+    for command in ("apply DIR --yes", "restart DIR --yes"):
+        trial.check("pve-cluster" in trial.run(command, 3, 4), f"`{command}` does not name pve-cluster")
     trial.on("node3", "systemctl start pve-cluster")
     trial.run("apply DIR --yes")
 

@@ -275,7 +275,7 @@ def test_last_line_of_a_change_has_the_health_of_the_services(
 
 @pytest.mark.parametrize(
     ("second", "place"),
-    [(("node3", 1), "(link 1 to node3)"), (("node2", 1), "(link 1)"), (("node3", 0), "link failures.")],
+    [(("node3", 1), "of link 1 to node3."), (("node2", 1), "of link 1."), (("node3", 0), "link failures.")],
 )
 def test_counted_link_failures_name_what_they_have_in_common(second: tuple[str, int], place: str) -> None:
     failures = (failed_link("node3", 1, 8000.0, 5.0), failed_link(*second, 8100.0, 5.0))

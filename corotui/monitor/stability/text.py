@@ -46,8 +46,10 @@ def describe_counts(stability: Stability) -> str:
     counts = [count_losses(len(stability.losses))] if stability.losses else []
     for kind, noun in _NOUNS.items():
         if found := stability.unplanned(kind):
-            place = _common_link(found) if kind is DisturbanceKind.LINK_FAILURE else ""
-            counts.append(format_count(len(found), noun) + (f" ({place})" if place else ""))
+            link = _common_link(found) if kind is DisturbanceKind.LINK_FAILURE else ""
+            counts.append(
+                f"{format_count(len(found), 'failure')} of {link}" if link else format_count(len(found), noun)
+            )
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the log of a running corosync."

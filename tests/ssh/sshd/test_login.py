@@ -17,6 +17,7 @@ import asyncssh
 import pytest
 
 from corotui.cluster.model import Node, Ssh
+from corotui.cluster.text import outgoing_text
 from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
 from corotui.ssh.connect import Connector
 from corotui.ssh.openssh import resolve_target
@@ -188,7 +189,7 @@ async def test_failed_login_lists_the_keys_that_were_tried(
     assert "ControlPath" in error.next_step
     assert (error.node, error.stage, error.exit_code) == ("a", "authenticate", 3)
     assert f"{USER}@127.0.0.1:{sshd.port}" in error.what
-    assert f"key {stranger}" in error.what
+    assert f"key file {stranger}" in outgoing_text(error.what)
     assert "ssh-copy-id" in error.next_step
 
 
