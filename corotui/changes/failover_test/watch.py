@@ -179,7 +179,7 @@ class CaseWatch:
         relevant = [item for item in deviations if not self._is_expected(item)]
         if sentences := describe_deviations(relevant):
             return CaseProblem(CaseProblemKind.DEVIATION, " ".join((*sentences, *self.exit_reasons)))
-        if problem := self.find_unplanned_outage():
+        if problem := self._find_unplanned_outage([item for item in self.outages if not self._is_out_of_sight(item)]):
             return problem
         if plan.case.is_harmless and self.detected_at is None and now >= self._deadline:
             return CaseProblem(CaseProblemKind.NO_EFFECT, "The cluster did not notice the fault.")
@@ -247,9 +247,14 @@ class CaseWatch:
             return CaseProblem(CaseProblemKind.NOT_FENCED, what, target)
         return None
 
-    def find_unplanned_outage(self) -> CaseProblem | None:
+    def _is_out_of_sight(self, outage: MeasuredOutage) -> bool:
+        """A remote node keeps its services while its connection moves, but Pacemaker sees them only afterwards."""
+        remote = {node.name for node in self._before.nodes if node.is_remote} if self._before else set()
+        return outage.until is None and bool(outage.sources) and set(outage.sources) <= remote & self._moving
+
+    def _find_unplanned_outage(self, outages: Sequence[MeasuredOutage]) -> CaseProblem | None:
         """Return a problem if a service was interrupted that the prediction does not name."""
-        names = [item.service for item in self.outages if item.service not in self._moving]
+        names = [item.service for item in outages if item.service not in self._moving]
         if self.plan.case.is_harmless and self._before is not None:
             for service in self._before.services:
                 parts = {resource.name for resource in service.resources}
@@ -370,7 +375,7 @@ class CaseWatch:
         if self.plan.case.resets_node and not self._boots[target].has_rebooted:
             what = f"{target} does not have a new boot ID, so nothing proves its fencing."
             yield CaseProblem(CaseProblemKind.NOT_RESET, what, target)
-        if problem := self.find_unplanned_outage():
+        if problem := self._find_unplanned_outage(self.outages):
             yield problem
 
     def find_wrong_node(self) -> CaseProblem | None:

@@ -45,11 +45,11 @@ def describe_counts(stability: Stability) -> str:
     """Return a sentence that counts the unplanned disturbances, and says for how much of the hour they are known."""
     counts = [count_losses(len(stability.losses))] if stability.losses else []
     for kind, noun in _NOUNS.items():
-        if found := stability.unplanned(kind):
-            link = _common_link(found) if kind is DisturbanceKind.LINK_FAILURE else ""
-            counts.append(
-                f"{format_count(len(found), 'failure')} of {link}" if link else format_count(len(found), noun)
-            )
+        found = stability.unplanned(kind)
+        if found and kind is DisturbanceKind.LINK_FAILURE and (link := _common_link(found)):
+            counts.append(f"{format_count(len(found), 'failure')} of {link}")
+        elif found:
+            counts.append(format_count(len(found), noun))
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the log of a running corosync."

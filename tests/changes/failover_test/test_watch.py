@@ -191,6 +191,27 @@ def test_interruption_of_another_service_is_a_surprise() -> None:
     assert first_kind(watch, 2) is CaseProblemKind.UNPLANNED_OUTAGE
 
 
+@pytest.mark.parametrize("returns", [True, False])
+def test_service_on_a_remote_node_is_judged_after_its_connection_has_moved(returns: bool) -> None:
+    def with_remote(at: float, db: str, **first) -> Pacemaker:
+        local = state(at, db, "app1", **first)
+        remote = PacemakerNode("app1", online=bool(db), unclean=not db, is_remote=True)
+        connection = Resource("app1", "ocf:pacemaker:remote", (db,) if db else ())
+        web = replace(local.resources[1], is_stranded=not db)
+        return replace(local, nodes=(*local.nodes, remote), resources=(local.resources[0], web, connection))
+
+    moves = (MOVE, replace(MOVE, service="app1"))
+    plan = CasePlan(CaseChoice(FailoverCase.ISOLATE), ("node1",), "node1", lifetime=100, detection=8, moves=moves)
+    watch = SupervisedWatch(plan, dict.fromkeys(NAMES, "old"), with_remote(-1, "node1"))
+    watch.see_state(with_remote(13, "", online=False))
+    watch.see_boot("node1", NEW, 14)
+    assert "web" in {outage.service for outage in watch.outages}
+    assert first_kind(watch, 14) is None
+    if returns:
+        watch.see_state(with_remote(15, "node2", online=False))
+    assert final_kinds(watch, 15) == ([] if returns else [CaseProblemKind.UNPLANNED_OUTAGE])
+
+
 def test_failure_on_the_fenced_node_is_expected_but_not_elsewhere() -> None:
     watch = watching(FailoverCase.KILL_COROSYNC)
     failed = Deviation(DeviationKind.RESOURCE_FAILED, "db", ("node1",))
