@@ -65,6 +65,7 @@ class BackgroundTasks:
         self._log = log
         self._tasks: set[asyncio.Task[object]] = set()
         self._watches: dict[str, asyncio.Task[object]] = {}
+        self._allows_watches = True
 
     @property
     def running(self) -> bool:
@@ -97,7 +98,7 @@ class BackgroundTasks:
         If a canceled watch with that name is still closing its connections, the new watch waits for it.
         """
         watch = self._watches.get(name)
-        if watch is None or watch.done() or watch.cancelling():
+        if self._allows_watches and (watch is None or watch.done() or watch.cancelling()):
             self._watches[name] = asyncio.get_running_loop().create_task(_watch(operation, watch, loads_all))
             self._watches[name].add_done_callback(self._ended)
 
@@ -107,7 +108,11 @@ class BackgroundTasks:
             self._watches[name].cancel()
 
     async def stop_watches(self) -> None:
-        """Cancel all monitoring tasks and wait for them to end."""
+        """Cancel all monitoring tasks permanently, and wait for them to end.
+
+        Work that is still running may ask for a watch. That watch would outlive the console, and keep it from exiting.
+        """
+        self._allows_watches = False
         for task in self._watches.values():
             task.cancel()
         if self._watches:

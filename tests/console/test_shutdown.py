@@ -33,6 +33,19 @@ async def test_background_task_survives_sighup_and_stops_on_sigterm(tmp_path: Pa
     assert seen == [False, True]
 
 
+async def test_work_that_ends_during_the_shutdown_starts_no_monitoring(tmp_path: Path) -> None:
+    background = BackgroundTasks(lambda _: None, tmp_path / "log")
+    before = asyncio.all_tasks()
+
+    async def connect() -> None:
+        await asyncio.sleep(0.05)
+        background.start_watch("ring", asyncio.Event().wait)
+
+    background.start(connect)
+    await finish(FakeWorkflow(console_states.rolling()), background, report=False)
+    assert asyncio.all_tasks() == before
+
+
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
 async def test_signal_during_shutdown_of_monitoring_stops_the_running_operation(
     tmp_path: Path, number: signal.Signals
