@@ -2,7 +2,7 @@
 it.
 
 Field names become keys, addresses become strings and tuples become lists. Mapping keys become strings; a key that is a
-tuple of numbers is joined with spaces.
+tuple of numbers or names is joined with spaces.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON valu
     if kind is tuple:
         if not isinstance(value, list):
             raise TypeError(f"expected a list, got {type(value).__name__}")
-        hints = arguments[:1] * len(value) if arguments[-1] is Ellipsis else arguments
+        hints = _item_hints(hint, len(value))
         return tuple(_decode(item_hint, item) for item_hint, item in zip(hints, value, strict=True))
     if kind is Mapping:
         return {_decode_key(arguments[0], key): _decode(arguments[1], item) for key, item in value.items()}
@@ -114,4 +114,13 @@ def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON valu
 
 
 def _decode_key(hint: Any, key: str) -> object:
-    return tuple(map(int, key.split())) if get_origin(hint) is tuple else hint(key)
+    if get_origin(hint) is not tuple:
+        return hint(key)
+    words = key.split()
+    return tuple(kind(word) for kind, word in zip(_item_hints(hint, len(words)), words, strict=True))
+
+
+def _item_hints(hint: Any, length: int) -> tuple[Any, ...]:
+    """Return the type of each item of a tuple."""
+    arguments = get_args(hint)
+    return arguments[:1] * length if arguments[-1] is Ellipsis else arguments

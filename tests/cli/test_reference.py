@@ -28,11 +28,13 @@ from corotui.console.help_topics import help_topic
 from corotui.directory.directory import Directory
 from corotui.practice.faults import FAULTS
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
+from corotui.stack.facts.model import to_json
 from corotui.stack.messages.glossary import load_glossary
 from corotui.workflow.state import Step
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.described_documents import assert_described
 from tests.support.programs import installed
+from tests.support.states import facts
 
 
 def test_manual_page_lists_all_options_of_command() -> None:
@@ -81,6 +83,10 @@ def test_manual_page_keeps_the_lines_of_the_help_after_a_subheading() -> None:
     shown = subprocess.run(words, input=manual_page("practice"), capture_output=True, text=True, timeout=60).stdout
     options = COMMANDS["practice"].parser().format_help().partition("Options:")[2].partition("Subcommands:")[0]
     assert {line.strip() for line in options.splitlines()} <= {line.strip() for line in shown.splitlines()}
+
+
+def test_schema_of_facts_describes_every_fact() -> None:
+    assert_described("facts", json.loads(json.dumps({"schema": 1, "nodes": {"node1": to_json(facts("node1"))}})))
 
 
 def test_every_command_has_schema(run: CommandLine) -> None:

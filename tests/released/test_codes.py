@@ -54,13 +54,33 @@ WITHOUT_INPUT = {
     **dict.fromkeys(
         (
             *("moves-back", "needs-registration", "needs-repair", "pacemaker-untested", "replication-address-stops"),
-            *("service-not-found", "shutdown-blocked"),
+            *("service-not-found", "shutdown-blocked", "address-stays", "declared-dead"),
         ),
         "It comes from a plan that needs Pacemaker's tools. See tests/stack/pacemaker/ and tests/simulation/.",
     ),
     **dict.fromkeys(
         ("fence-attempt-failed", "link-failed", "logged-error", "problems-ended", "unit-down"),
         "It needs log files as its input. See tests/cli/test_doctor_any_input.py.",
+    ),
+    **dict.fromkeys(
+        ("member-lost", "status-notice"),
+        "It needs a saved status as its input. See tests/diagnosis/doctor/test_no_false_all_clear.py.",
+    ),
+    **dict.fromkeys(
+        ("hana-hook-missing", "sap-ers-beside-ascs"),
+        "It comes from a review that needs Pacemaker's tools. See tests/stack/pacemaker/test_addresses.py.",
+    ),
+    **dict.fromkeys(
+        ("data-crashed", "data-locked", "failed-stop-outdated", "fencing-loop", "resource-read-only"),
+        "The quick tests have no input for it that fits into a report. See tests/diagnosis/ and tests/stack/.",
+    ),
+    **dict.fromkeys(
+        ("name-of-other-node", "other-cluster-conf", "running-cluster"),
+        "It comes from the check of a whole setup. See tests/workflow/test_setup_steps.py.",
+    ),
+    **dict.fromkeys(
+        ("package-unavailable", "repository-disabled", "signed-packages-only"),
+        "It needs the dry run of a package manager. See tests/nodes/test_distributions.py.",
     ),
     **dict.fromkeys(
         ("change-interrupted", "change-record-damaged", "change-running"),

@@ -42,6 +42,10 @@ pytestmark = pytest.mark.slow
 
 Machines = dict[str, Machine]
 
+NUMBERED = ("0.2.0", "0.3.0", "0.4.0")
+"""These releases were recorded in the same states as 869c02f2."""
+RECENT = ("869c02f2", *NUMBERED)
+
 # The settings that were changed in each corosync.conf. "-" means no change, and "none" means no file.
 OPENED = {
     "16498472/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
@@ -88,20 +92,12 @@ OPENED = {
         "draft": "window_size: 60, max_messages: 20, token: 5000",
         "undo": ["token: 5000", "-", "none"],
     },
-    "0.3.0/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
-    "0.3.0/edited": {
-        "generations": ["-"],
-        "file": "max_messages: 20, token: 5000",
-        "undo": ["token: 5000", "-", "none"],
-    },
-    "0.3.0/draft": {
-        "generations": ["-"],
-        "file": "max_messages: 20, token: 5000",
-        "draft": "window_size: 60, max_messages: 20, token: 5000",
-        "undo": ["token: 5000", "-", "none"],
-    },
 }
-OPENED |= {f"0.2.0/{state}": OPENED[f"0.3.0/{state}"] for state in ("applied", "edited", "draft")}
+OPENED |= {
+    f"{release}/{state}": OPENED[f"869c02f2/{state}"]
+    for release in NUMBERED
+    for state in ("applied", "edited", "draft")
+}
 KILLED = {
     "16498472/first-killed": ("start", "none", "-"),
     "16498472/killed-commit": ("commit", "token: 5000", "token: 7500"),
@@ -127,26 +123,21 @@ KILLED = {
         "max_messages: 20, token: 5000",
         "join: 70, window_size: 60, max_messages: 20, token: 5000",
     ),
-    "0.3.0/first-killed": ("commit", "none", "-"),
-    "0.3.0/killed-commit": ("commit", "-", "max_messages: 20, token: 5000"),
-    "0.3.0/killed-start": (
-        "start",
-        "max_messages: 20, token: 5000",
-        "join: 70, window_size: 60, max_messages: 20, token: 5000",
-    ),
 }
 """For each directory: the step in which the rollout was killed, and corosync.conf before and after the rollout."""
-KILLED |= {f"0.2.0/{state}": KILLED[f"0.3.0/{state}"] for state in ("first-killed", "killed-commit", "killed-start")}
+KILLED |= {
+    f"{release}/{state}": KILLED[f"869c02f2/{state}"]
+    for release in NUMBERED
+    for state in ("first-killed", "killed-commit", "killed-start")
+}
 
 MEMBERS_AFTER_EVENTS = {
     "fba7141e": [("node1", "node2"), ("node1", "node2", "node3")],
     "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
-    "869c02f2": [("node1", "node2"), ("node1", "node2", "node3")],
-    "0.2.0": [("node1", "node2"), ("node1", "node2", "node3")],
-    "0.3.0": [("node1", "node2"), ("node1", "node2", "node3")],
+    **{release: [("node1", "node2"), ("node1", "node2", "node3")] for release in RECENT},
 }
 
-ON_DEBIAN_13 = ("fe718a0b", "869c02f2", "0.2.0", "0.3.0")
+ON_DEBIAN_13 = ("fe718a0b", *RECENT)
 
 PACKAGE_CONF = b"the package's\n"
 RELOAD = 'for node in "$ROOT"/../node?; do cp "$node/etc/corosync/corosync.conf" "$node/running"; done'
@@ -192,7 +183,7 @@ async def test_cluster_directory_written_by_earlier_release_opens_with_all_data(
     versions = {node.name: node.facts.corosync.version for node in state.nodes if node.facts}
     assert versions == dict.fromkeys(("node1", "node2", "node3"), "3.1.9" if name.startswith(ON_DEBIAN_13) else "3.1.7")
     # These releases saved the facts of node3 just before they started that node.
-    has_stopped_node = name in ("fe718a0b/applied", "869c02f2/applied", "0.2.0/applied", "0.3.0/applied")
+    has_stopped_node = name.startswith(ON_DEBIAN_13) and name.endswith("/applied")
     is_applied = expected["generations"][-1] == expected["file"] and not has_stopped_node
     rollout = next(step for step in state.steps if step.step.value == "rollout")
     assert (rollout.state in (StepState.DONE, StepState.STALE)) == is_applied
@@ -251,11 +242,8 @@ async def test_interrupted_rollout_is_finished_or_rolled_back(
         loaded = [(machine.root / "running").read_bytes() for machine in machines.values() if machine.running]
         return replace(ring, healthy=False, quorate=False, members=()) if PACKAGE_CONF in loaded else ring
 
-    if name in (
-        "869c02f2/first-killed",
-        "0.2.0/first-killed",
-        "0.3.0/first-killed",
-    ):  # earlier releases recorded that a first rollout may lose quorum
+    # Earlier releases recorded that a first rollout may lose quorum.
+    if name.startswith(RECENT) and name.endswith("/first-killed"):
         monkeypatch.setattr(ring_query, "query_ring", query_ring)
     directory, (step, before, after) = copied(name), KILLED[name]
     await restore_node_state(directory, machines, step)
@@ -338,7 +326,7 @@ def test_doctor_diagnoses_report_written_by_earlier_release(
 ) -> None:
     assert main(["doctor", "--from", str(RECORDINGS / release / file), "--json"]) == 1
     finding, *others = json.loads(capsys.readouterr().out)["findings"]
-    assert [other["code"] for other in others] == (["incident"] if release in ("869c02f2", "0.2.0", "0.3.0") else [])
+    assert [other["code"] for other in others] == (["incident"] if release in RECENT else [])
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
     from_statistics = {item["node"] for item in finding["evidence"] if "corosync-cmapctl" in item["source"]}
     assert from_statistics == {"node1", "node2", "node3"}
