@@ -46,8 +46,8 @@ MANY_LOSSES = 3
 _RESTART_WINDOW = 60.0  # seconds
 _DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
 RECENTLY_LOST = "lost-lately"
-RESTARTS = "restarts"
 """Finding code reported when a node failed recently and has rejoined."""
+RESTARTS = "restarts"
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
