@@ -9,7 +9,8 @@ import pytest
 from tests.support.nodes.disasters import DATA, open_site, recover
 from tests.support.nodes.postgresql import output_of
 
-pytestmark = pytest.mark.nodes
+# Following the doctor has its own limit of ten minutes, and the set-up comes before it.
+pytestmark = [pytest.mark.nodes, pytest.mark.timeout(1200)]
 
 
 def test_following_the_doctor_after_a_power_cut_restores_the_cluster_and_keeps_the_old_data() -> None:
