@@ -181,7 +181,8 @@ def _copy(data: StoredData, primary: str) -> Iterator[str]:
     yield f'{_as_owner(data, "pg_basebackup", *login, "-c", "fast")} -D "$d.new"'
     yield f"o={old}"
     yield f'mkdir -m 700 "$o" && chown {quote(database.user)} "$o"'
-    yield 'mv "$d"/* "$o" && mv "$d.new"/* "$d" && cp -p "$o"/*.conf* "$d" && rmdir "$d.new"'
+    yield 'mv "$d"/* "$o" && mv "$d.new"/* "$d" && cp -p "$o"/*.conf* "$d"'
+    yield 'rmdir --ignore-fail-on-non-empty "$d.new"'  # a hidden file stays there, and must not end the repair
     if data.is_locked:
         yield command("rm", database.lock_file)
 

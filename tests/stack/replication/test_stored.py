@@ -107,7 +107,7 @@ def test_divergence_compares_the_fork_points(standby: Lineage, has_diverged: boo
     assert bool(find_divergence(standby, Lineage("1", 2, 900, ((1, 500),)))) == has_diverged
 
 
-def run_copy(folder: Path, backup: str, status: int = 3) -> tuple[Path, Path]:
+def run_copy(folder: Path, backup: str, status: int = 3, lock: Path | None = None) -> tuple[Path, Path]:
     """Run the printed line with stand-ins for PostgreSQL's programs, in a directory whose name needs quoting."""
     programs = folder / "bin"
     programs.mkdir()
@@ -124,7 +124,10 @@ def run_copy(folder: Path, backup: str, status: int = 3) -> tuple[Path, Path]:
     (directory / "table").write_text("old")
     (directory / "postgresql.conf").write_text("own")
     database = replace(PAF, user=folder.owner(), programs=str(programs), data=str(directory))
-    (problem,) = data_problems([stored("crashed-primary", database=database), PRIMARY])
+    crashed = stored("crashed-primary", database=database)
+    if lock is not None:
+        crashed = replace(crashed, database=replace(database, lock_file=str(lock)), is_locked=True)
+    (problem,) = data_problems([crashed, PRIMARY])
     subprocess.run(["sh", "-c", repair_command(problem)], env={"PATH": f"{programs}:/usr/bin:/bin"}, check=False)
     return directory, Path(kept_directory(problem.data))
 
@@ -136,6 +139,14 @@ def test_copy_keeps_the_old_data_and_the_own_configuration(tmp_path: Path) -> No
         "own",
         "old",
     ]
+
+
+@pytest.mark.parametrize(("name", "is_left"), [("other", False), (".hidden", True)])
+def test_copy_removes_the_lock_and_its_empty_directory(tmp_path: Path, name: str, is_left: bool) -> None:
+    lock = tmp_path / "PGSQL.lock"
+    lock.touch()
+    data, _ = run_copy(tmp_path, f'touch "$to/table" "$to/{name}"', lock=lock)
+    assert (lock.exists(), Path(f"{data}.new").exists()) == (False, is_left)
 
 
 @pytest.mark.parametrize(("backup", "status"), [('printf part >"$to/table"; exit 1', 3), ("true", 0)])

@@ -1,7 +1,7 @@
 """A pytest plugin that records, from a release's own tests, an input for each finding code and each refusal code.
 
-    python -m pytest -p tests.support.recorders.codes --record-to tests/released/VERSION -m "not nodes and not slow" \\
-        tests/changes tests/diagnosis tests/engine tests/monitor tests/setup tests/stack
+    python -m pytest -p tests.support.recorders.codes --record-to tests/released/VERSION \\
+        -m "not nodes and not slow and not root" tests/{changes,diagnosis,engine,monitor,setup,stack}
 
 Whenever the release creates a finding or a refusal, the plugin keeps the arguments of the checks on the call stack.
 At the end it runs the checks on them again, and writes the most specific input of each check and code to codes.json.xz.
