@@ -39,7 +39,9 @@ def main() -> int:
     gc.set_threshold(_GC_THRESHOLD)
     if not sys.warnoptions:
         warnings.simplefilter("ignore")  # library warnings are for developers; cryptography 51 prints four on import
-    libraries = ("asyncssh", "textual", "tomlkit", "netifaces", "prometheus_client", "_cffi_backend")
+    libraries = ["asyncssh", "textual", "tomlkit", "prometheus_client", "_cffi_backend"]
+    if sys.platform == "linux":
+        libraries.append("netifaces")
     if any(find_spec(name) is None for name in libraries):
         from corotui.bootstrap import run_in_venv
 

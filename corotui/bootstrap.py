@@ -23,6 +23,9 @@ from corotui.cluster.text import outgoing_text
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 VENV = CHECKOUT / ".venv"
+PINS = CHECKOUT / ".ci" / "constraints.txt"
+NEWEST_PYTHON = (3, 15)
+"""The newest Python for which all pinned libraries have wheels."""
 SMALL_LIBRARY = "asyncssh"
 """A small Python dependency that corotui downloads to test whether a package registry is reachable.
 
@@ -64,8 +67,12 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
     if not is_ready:
         _print_message("Installing corotui's libraries. This may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
-        _run([str(python), *_PIP, "install", "-q", "-e", target], "Could not install the libraries")
-        _install_stamp(extra).write_text(_pyproject_digest())
+        if sys.version_info[:2] > NEWEST_PYTHON:
+            _print_message("This Python is newer than corotui's pinned libraries, so their newest versions are used.")
+        _run(
+            [str(python), *_PIP, "install", "-q", "-e", target], "Could not install the libraries", pinned_environment()
+        )
+        _install_stamp(extra).write_text(_requirements_digest())
         if os.geteuid() == 0:  # after sudo, the owner of the clone must still be able to update the .venv
             owner = CHECKOUT.stat()
             _run(["chown", "-R", f"{owner.st_uid}:{owner.st_gid}", str(VENV)], f"Could not change the owner of {VENV}")
@@ -73,8 +80,19 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
 
 
 def is_running_in_venv(extra: str = "") -> bool:
-    """True if this interpreter is the checkout's .venv and its libraries match pyproject.toml."""
+    """True if this interpreter is the checkout's .venv and its libraries match pyproject.toml and the pins."""
     return Path(sys.prefix) == VENV and _is_up_to_date(extra)
+
+
+def pinned_environment() -> dict[str, str]:
+    """Return the environment in which pip installs the pinned versions, also of the tools that build corotui."""
+    environment = dict(os.environ)
+    if sys.version_info[:2] > NEWEST_PYTHON or not PINS.exists():
+        return environment
+    # Since pip 26.2, only the second variable applies to a build. pip splits both at spaces, which a URL escapes.
+    for name in ("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"):
+        environment[name] = f"{environment.get(name, '')} {PINS.as_uri()}".strip()
+    return environment
 
 
 def _require_registry(python: Path) -> None:
@@ -99,15 +117,19 @@ def _require_registry(python: Path) -> None:
 
 
 def _is_up_to_date(extra: str) -> bool:
-    return _install_stamp(extra).exists() and _install_stamp(extra).read_text() == _pyproject_digest()
+    return _install_stamp(extra).exists() and _install_stamp(extra).read_text() == _requirements_digest()
 
 
 def _install_stamp(extra: str) -> Path:
     return VENV / f"corotui-installed-{extra or 'plain'}"
 
 
-def _pyproject_digest() -> str:
-    return hashlib.sha256((CHECKOUT / "pyproject.toml").read_bytes()).hexdigest()
+def _requirements_digest() -> str:
+    digest = hashlib.sha256()
+    for path in (CHECKOUT / "pyproject.toml", PINS):
+        if path.exists():
+            digest.update(path.read_bytes())
+    return digest.hexdigest()
 
 
 def _installed(package: str) -> bool:
@@ -147,8 +169,10 @@ def _install_packages(names: Sequence[str], *, yes: bool) -> None:
     _run([*apt, "install", "-y", "--no-install-recommends", *names], f"Could not install {words}")
 
 
-def _run(words: Sequence[str], failure: str) -> None:
-    done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+def _run(words: Sequence[str], failure: str, environment: dict[str, str] | None = None) -> None:
+    done = subprocess.run(
+        words, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
+    )
     if done.returncode != 0:
         _print_message(redact(done.stdout)[-4000:])
         _exit(1, f"{failure}: `{' '.join(words[:6])} …` failed with exit code {done.returncode}.")

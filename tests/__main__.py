@@ -11,7 +11,7 @@ import sys
 
 from corotui import bootstrap
 
-QUICK_PACKAGES = ("openssh-client",)
+QUICK_PACKAGES = ("openssh-client", "git")
 # Debian packages for practice nodes and their BMCs, an SSH server, terminal sessions, manual pages, shell completion,
 # Ansible inventories and playbooks, and the linter of the node scripts.
 PACKAGES = (
@@ -27,10 +27,10 @@ PACKAGES = (
     "dpkg-dev",
     "curl",
     "wget",
-    "git",
     "groff-base",
     "zsh",
     "fish",
+    "busybox",
     "ansible-core",
     "shellcheck",
 )
@@ -40,7 +40,7 @@ VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime", "e2fsprogs")
 def needed_packages(arguments: list[str]) -> tuple[str, ...]:
     if "--vms" in arguments:
         return (*PACKAGES, *VM_PACKAGES)
-    if {"--all", "--remaining", "--builds", "--acceptance"}.intersection(arguments):
+    if {"--all", "--ci", "--builds", "--acceptance"}.intersection(arguments):
         return PACKAGES
     return QUICK_PACKAGES
 

@@ -16,7 +16,10 @@ from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.directory import hosts
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import restore_dependencies
+from tests.support.isolation import quick_path
+from tests.support.run_record import file_of, read_durations
 from tests.support.safe_parsing import parse_without_garbage_collection
+from tests.support.selection import group_of, selected_groups
 
 # A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
 # `--hypothesis-seed=N` selects other examples. Hypothesis would ignore both in CI, where it derandomizes by default.
@@ -44,35 +47,29 @@ def _real_nodes() -> Iterator[None]:
     KNOWN_SECRETS.clear()
 
 
-# Files that take minutes, longest first. If they started last, the other workers would sit idle at the end.
-LONGEST = (
-    "test_source.py",
-    "test_source_rpm.py",
-    "test_doctor.py",
-    "test_pacemaker.py",
-    "test_qdevice.py",
-    "test_rollout.py",
-    "test_guided_recovery.py",
-    "test_lifecycle.py",
-    "test_distributions.py",
-    "test_hardened.py",
-    "test_console.py",
-    "test_members.py",
-    "test_disturbed.py",
-)
+@pytest.fixture(autouse=True)
+def _declared_programs(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Hide this machine's other programs from a quick test, so that its result is the same on every machine."""
+    with pytest.MonkeyPatch.context() as patch:
+        if group_of(request.node) == "quick":
+            patch.setenv("PATH", quick_path())
+        yield
+
+
 FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest takes 30 s under load
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run long files first, then the other node tests. Give tests without nodes a short timeout."""
-    on_nodes = {item.path for item in items if item.get_closest_marker("nodes")}
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Run long files first, because the other workers would sit idle at the end. Limit tests without nodes."""
+    durations = read_durations()
+    selected = selected_groups(config)
 
-    def rank(item: pytest.Item) -> int:
-        if item.path not in on_nodes:
-            return len(LONGEST) + 1
-        return LONGEST.index(item.path.name) if item.path.name in LONGEST else len(LONGEST)
+    def seconds(item: pytest.Item) -> float:
+        by_group = durations.get(file_of(item.nodeid), {})
+        return sum(by_group.get(group, 0) for group in selected)
 
-    items.sort(key=rank)
+    if config.option.selection is not None or not config.option.file_or_dir:
+        items.sort(key=seconds, reverse=True)
     for item in items:
         if not any(item.get_closest_marker(name) for name in ("nodes", "root", "slow", "timeout")):
             item.add_marker(pytest.mark.timeout(FAST_LIMIT))

@@ -17,6 +17,8 @@ from corotui import bootstrap
     ("python_output", "expected"),
     [
         ("called with: $*", "install -q -e {}\n"),
+        ("pins: $PIP_CONSTRAINT", "file://{}/.ci/constraints.txt\n"),
+        ("pins: $PIP_BUILD_CONSTRAINT", "file://{}/.ci/constraints.txt\n"),
         (
             "ERROR: No matching distribution found for tomlkit",
             "dist/corotui.pyz",
@@ -30,6 +32,8 @@ def test_fresh_clone_starts_installation_if_dependencies_are_missing(
     ignored = shutil.ignore_patterns("__pycache__")
     shutil.copytree(bootstrap.CHECKOUT / "corotui", tmp_path / "corotui", ignore=ignored)
     shutil.copy(bootstrap.CHECKOUT / "pyproject.toml", tmp_path)
+    (tmp_path / ".ci").mkdir()
+    shutil.copy(bootstrap.PINS, tmp_path / ".ci")
     programs = tmp_path / ".venv" / "bin"
     programs.mkdir(parents=True)
     for name in ("pip", "python"):

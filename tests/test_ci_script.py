@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import runpy
 import shutil
 import subprocess
 from pathlib import Path
@@ -14,8 +15,8 @@ LINTERS = (".ci/site", ".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-impor
 FAKE_TESTS = """
 import json, pathlib, sys
 print("ran:", *sys.argv[1:])
-if "--remaining" not in sys.argv:
-    sys.exit(0 if "--install" in sys.argv else {quick})
+if "--install" in sys.argv:
+    sys.exit(0)
 record = pathlib.Path(".pytest_cache/v/cache/lastfailed")
 record.parent.mkdir(parents=True, exist_ok=True)
 is_retry = "--last-failed" in sys.argv
@@ -26,15 +27,20 @@ ON_NODES = ["tests/nodes/test_a.py::test_one[a b]", "tests/nodes/test_b.py::test
 MIXED = [ON_NODES[0], "tests/simulation/test_c.py::test_three"]
 
 
-def run_ci(folder: Path, *, broken="", quick=0, first=0, failed=(), retry=1) -> subprocess.CompletedProcess[str]:
+def run_ci(
+    folder: Path, *arguments, broken="", quick=0, first=0, failed=(), retry=1
+) -> subprocess.CompletedProcess[str]:
     for tool in (*LINTERS, ".ci/traces"):
         path = folder / tool
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"#!/bin/sh\nexit {int(tool == broken)}\n")
+        newcomer = f'[ "$1" != .ci/newcomer.py ] || {{ echo "ran: newcomer"; exit {quick}; }}'
+        path.write_text(f"#!/bin/sh\n{newcomer}\nexit {int(tool == broken)}\n")
         path.chmod(0o755)
-    (folder / "tests.py").write_text(FAKE_TESTS.format(quick=quick, first=first, failed=failed, retry=retry))
+    (folder / "tests.py").write_text(FAKE_TESTS.format(first=first, failed=failed, retry=retry))
     script = shutil.copy(SCRIPT, folder / ".ci")
-    return subprocess.run([script], capture_output=True, text=True, check=False, env={"PATH": os.environ["PATH"]})
+    return subprocess.run(
+        [script, *arguments], capture_output=True, text=True, check=False, env={"PATH": os.environ["PATH"]}
+    )
 
 
 @pytest.mark.parametrize(
@@ -64,4 +70,22 @@ def test_failed_linter_ends_the_run_before_any_test(linter: str, tmp_path: Path)
 
 def test_failed_quick_test_ends_the_run_without_a_retry(tmp_path: Path) -> None:
     done = run_ci(tmp_path, quick=1)
-    assert (done.returncode, done.stdout.count("ran:"), "--remaining" in done.stdout) == (1, 2, False)
+    assert (done.returncode, done.stdout.count("ran:"), "ran: --yes --ci\n" in done.stdout) == (1, 2, False)
+
+
+@pytest.mark.parametrize(("arguments", "tier"), [((), "--ci"), (("--all",), "--all")])
+def test_both_tiers_run_the_quick_tests_as_a_newcomer(arguments, tier, tmp_path: Path) -> None:
+    done = run_ci(tmp_path, *arguments)
+    ran = [line.removeprefix("ran: ") for line in done.stdout.splitlines() if line.startswith("ran: ")]
+    assert (done.returncode, ran) == (0, [f"--yes {tier} --install", "newcomer", f"--yes {tier}"])
+
+
+def test_unknown_argument_runs_nothing(tmp_path: Path) -> None:
+    done = run_ci(tmp_path, "--al")
+    assert (done.returncode, done.stdout) == (2, "")
+
+
+def test_newcomer_runs_the_command_of_the_readme() -> None:
+    command = runpy.run_path(str(SCRIPT.with_name("newcomer.py")))["COMMAND"]
+    readme = (SCRIPT.parents[1] / "README.md").read_text(encoding="utf-8")
+    assert command in [line.partition("#")[0].strip() for line in readme.splitlines()]

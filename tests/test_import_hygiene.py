@@ -13,7 +13,18 @@ CHECKOUT = Path(__file__).parents[1]
 HEAVY = frozenset({"textual", "rich", "asyncssh", "cryptography", "netifaces"})
 LOG = CHECKOUT / "tests/fixtures/incidents/postgresql-2.1/node1.log.gz"
 
-COMMON = ("classes", "patterns", "cli", "cluster", "conf", "console.render", "directory.files", "errors", "manual")
+COMMON = (
+    "classes",
+    "patterns",
+    "cli",
+    "cluster",
+    "conf",
+    "console.render",
+    "directory.files",
+    "errors",
+    "manual",
+    "strings",
+)
 """The packages and modules that every command may import."""
 LOGS = ("stack.logs", "stack.messages")
 LOCAL_TOOLS = ("ssh.commands", "ssh.fanout", "ssh.local", "ssh.prompts", "ssh.remote_script", "ssh.shell")

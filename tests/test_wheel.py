@@ -15,6 +15,7 @@ import pytest
 
 import corotui
 from corotui import __version__
+from corotui.bootstrap import pinned_environment
 from corotui.cli.commands.reference import manual_pages
 
 CHECKOUT = Path(__file__).parents[1]
@@ -25,7 +26,7 @@ BUILD = r"\d+\.\d+\.\d+\+\d{10}\.g[0-9a-f]{7,}"
 @pytest.mark.slow  # pip downloads the build dependencies
 def test_wheel_is_complete(tmp_path: Path) -> None:
     words = [sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", str(tmp_path), str(CHECKOUT)]
-    subprocess.run(words, check=True, capture_output=True, timeout=300)
+    subprocess.run(words, env=pinned_environment(), check=True, capture_output=True, timeout=300)
     (wheel,) = tmp_path.glob("*.whl")
     version = wheel.name.split("-")[1]
     assert re.fullmatch(BUILD, version)

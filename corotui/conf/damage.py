@@ -12,7 +12,6 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from os.path import commonprefix
 from typing import NamedTuple
 
 from corotui.conf import options
@@ -21,6 +20,7 @@ from corotui.conf.syntax import to_latin1, to_utf8
 from corotui.conf.verdict import predict_errors
 from corotui.conf.version import Version
 from corotui.patterns import regex
+from corotui.strings import common_prefix
 
 
 class Damage(NamedTuple):
@@ -98,10 +98,12 @@ def _from_html(text: str) -> str:
 def _without_line_marks(text: str) -> str:
     """Remove line numbers, or a prefix that all lines share."""
     lines = [line for line in text.split("\n") if line.strip()]
-    mark = commonprefix(lines)  # noqa: RUF071 - compares text, not paths
-    if len(lines) > 2 and mark.strip():
+    if len(lines) <= 2:
+        return text
+    mark = common_prefix(lines)
+    if mark.strip():
         return re.sub(f"(?m)^{re.escape(mark)}", "", text)
-    return _NUMBER.sub("", text) if len(lines) > 2 and all(map(_NUMBER.match, lines)) else text
+    return _NUMBER.sub("", text) if all(map(_NUMBER.match, lines)) else text
 
 
 _NUMBER = regex(r"(?m)^(?:[ \t]*\d+[:.)|]?(?:[ \t]|$))+")

@@ -17,6 +17,7 @@ from corotui.cluster.redaction import redact
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.directory.files import os_error_text, read_limited
 from corotui.errors import UsageError
+from corotui.strings import common_prefix
 
 _FALLBACKS = ("editor", "nano", "vi")
 
@@ -55,7 +56,7 @@ def _hide_secrets(data: bytes) -> tuple[bytes, dict[bytes, bytes]]:
         if redacted == text:
             lines.append(line)
             continue
-        kept = os.path.commonprefix([text, redacted]) or b""  # noqa: RUF071 - these are not paths
+        kept = common_prefix([text, redacted])
         placeholder = f"(secret {len(secrets) + 1}, kept by corotui)".encode()
         secrets[placeholder] = text[len(kept) :]
         lines.append(kept + placeholder + line[len(text) :])

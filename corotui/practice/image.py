@@ -293,11 +293,22 @@ def _remove_unused() -> None:
 
 
 def _build_base(image_spec: ImageSpec, report: EventSink) -> Path:
+    building = instances.images() / "building-base"
+    install_system(building, image_spec, PACKAGES, report)
+    _configure_image(building)
+    run_in_image(building, ["apt-get", "clean"])
+    run_in_image(building, ["apt-get", "-q", "update"], attempts=3)
+    run_in_image(building, ["apt-get", "-q", "-y", "--download-only", "install", *_CACHED], attempts=3)
+    return building
+
+
+def install_system(building: Path, image_spec: ImageSpec, packages: Sequence[str], report: EventSink) -> None:
+    """Install a minimal system with these packages and with the host's settings for apt. Needs the lock "images"."""
+
     def report_line(line: str, seconds: float) -> None:
         report(Note(text=f"  {seconds:3.0f} s  {line.removeprefix('I: ')}"))
 
-    building = instances.images() / "building-base"
-    options = ["--variant=minbase", f"--include={','.join(PACKAGES)}"]
+    options = ["--variant=minbase", f"--include={','.join(packages)}"]
     try:
         words = ["debootstrap", *options, image_spec.release, str(building), without_login(image_spec.mirror)]
         if not (_SCRIPTS / image_spec.release).exists():  # this debootstrap is older than the release
@@ -311,11 +322,10 @@ def _build_base(image_spec: ImageSpec, report: EventSink) -> Path:
             changed="No image was kept.",
             next_step="Check that `apt-get update` works on this machine, then run the command again.",
         ) from error
-    _configure_image(building, image_spec)
-    run_in_image(building, ["apt-get", "clean"])
-    run_in_image(building, ["apt-get", "-q", "update"], attempts=3)
-    run_in_image(building, ["apt-get", "-q", "-y", "--download-only", "install", *_CACHED], attempts=3)
-    return building
+    for path, data in image_spec.files.items():
+        place_file(building, path, data, 0o600 if path.startswith("/etc/apt/auth.conf.d/") else 0o644)
+    if any(path.startswith("/usr/local/share/ca-certificates/") for path in image_spec.files):
+        run_in_image(building, ["update-ca-certificates"])
 
 
 def _login_environment(mirror: str, home: Path) -> dict[str, str]:
@@ -362,10 +372,8 @@ def run_in_image(image: Path, words: list[str], *, attempts: int = 1) -> None:
             return
 
 
-def _configure_image(image: Path, image_spec: ImageSpec) -> None:
-    """Write the configuration that all nodes share, such as apt sources and keys. Remove machine-specific files."""
-    for path, data in image_spec.files.items():
-        place_file(image, path, data, 0o600 if path.startswith("/etc/apt/auth.conf.d/") else 0o644)
+def _configure_image(image: Path) -> None:
+    """Write the configuration that all nodes share. Remove machine-specific files."""
     place_file(image, "/etc/apt/apt.conf.d/91practice", b'APT::Keep-Downloaded-Packages "true";\n')
     place_file(image, "/etc/dpkg/dpkg.cfg.d/practice", b"force-unsafe-io\n")
     place_file(image, "/etc/default/locale", b"LANG=C.UTF-8\n")
@@ -377,8 +385,6 @@ def _configure_image(image: Path, image_spec: ImageSpec) -> None:
     for generator in (image / "usr/lib/systemd/system-generators").glob("systemd-*-generator"):
         if generator.name != _USED_GENERATOR:
             _mask(image / "etc/systemd/system-generators" / generator.name)
-    if any(path.startswith("/usr/local/share/ca-certificates/") for path in image_spec.files):
-        run_in_image(image, ["update-ca-certificates"])
 
 
 def _mask(link: Path) -> None:

@@ -66,6 +66,7 @@ def test_guide_lists_same_exit_codes_as_help() -> None:
     assert rows == {str(code): meaning for code, meaning in exit_codes.MEANINGS.items()}
 
 
+@pytest.mark.slow  # needs groff
 def test_groff_reports_no_warnings() -> None:
     text = "".join(manual_pages().values())
     done = subprocess.run(
@@ -78,6 +79,7 @@ def test_groff_reports_no_warnings() -> None:
     assert done.stderr == ""
 
 
+@pytest.mark.slow  # needs groff
 def test_manual_page_keeps_the_lines_of_the_help_after_a_subheading() -> None:
     words = [installed("groff"), "-man", "-Kutf8", "-Tascii", "-P-cbou"]
     shown = subprocess.run(words, input=manual_page("practice"), capture_output=True, text=True, timeout=60).stdout
@@ -200,6 +202,7 @@ def test_completion_does_not_block_on_named_pipe(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.slow  # needs zsh and fish
 def test_completion_script_has_valid_syntax(shell: str) -> None:
     subprocess.run([installed(shell), "-n"], input=shell_script(shell), text=True, check=True, timeout=60)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable
-from os.path import commonprefix
 
 import pytest
 from hypothesis import example, given
@@ -20,6 +19,7 @@ from corotui.conf.document import Document, conf_nodes, config_version, option_v
 from corotui.conf.edit import EditResult
 from corotui.conf.generate import TWO_NODE_COMMENT, ClusterSpec, NodeSpec, generate_conf
 from corotui.errors import UsageError
+from corotui.strings import common_prefix
 from tests.support.conf_examples import VALID
 from tests.support.conf_strategies import ANY_BYTES
 
@@ -91,8 +91,8 @@ def test_edit_preserves_unrelated_bytes(data: bytes, change: Change) -> None:
     except UsageError:
         return
     after = result.document.data
-    before = len(commonprefix([data, after]))  # noqa: RUF071 - compares bytes, not paths
-    behind = len(commonprefix([data[before:][::-1], after[before:][::-1]]))  # noqa: RUF071
+    before = len(common_prefix([data, after]))
+    behind = len(common_prefix([data[before:][::-1], after[before:][::-1]]))
     assert b"\n" not in data[before : len(data) - behind], "only part of one line may change"
 
 

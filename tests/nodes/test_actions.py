@@ -66,6 +66,7 @@ def act(*words: str | Path, code: int = 0) -> dict[str, Any]:
     return document(done)
 
 
+@pytest.mark.core
 def test_standby_empties_the_node_until_it_ends(db: Path, running: PracticeCluster) -> None:
     source = place(running)
     assert act("standby", db, source)["result"] == "done"
@@ -74,6 +75,7 @@ def test_standby_empties_the_node_until_it_ends(db: Path, running: PracticeClust
     assert 'standby="true"' not in inside(running, "node1", "crm_mon --output-as=xml")
 
 
+@pytest.mark.core
 def test_killed_move_is_finished_by_recover(db: Path, running: PracticeCluster) -> None:
     def has_added_constraint(event: dict[str, Any]) -> bool:
         return event.get("event") == "command-ended" and MOVE_PREFIX in event["command"]

@@ -65,6 +65,7 @@ def quick(practice: PracticeCluster, tmp_path: Path) -> Path:
     return configured(practice, tmp_path / "db")
 
 
+@pytest.mark.core
 def test_apply_forms_cluster_and_is_idempotent(clean: Path, practice: PracticeCluster) -> None:
     done = corotui("apply", clean, "--yes", "--json")
     assert done.returncode == 0, done.stderr
@@ -89,6 +90,7 @@ def test_apply_forms_cluster_and_is_idempotent(clean: Path, practice: PracticeCl
     assert on_all(practice, "corosync-quorumtool -s | grep 'Ring ID'; pidof corosync") == ring_ids
 
 
+@pytest.mark.core
 def test_apply_keeps_authkey_out_of_output_and_directory(quick: Path, practice: PracticeCluster) -> None:
     done = corotui("apply", quick, "--yes", "--json")
     assert done.returncode == 0, done.stderr

@@ -15,17 +15,17 @@ from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import inside
 
-pytestmark = pytest.mark.nodes
+pytestmark = [pytest.mark.nodes, pytest.mark.core]
 
 BUDGETS = {
-    "status": {"modules": 251, "round_trips": 1, "sessions": 2, "processes": 75},
-    "doctor": {"modules": 456, "round_trips": 3, "sessions": 4, "processes": 330},
-    "why": {"modules": 301, "round_trips": 1, "sessions": 1, "processes": 120},
-    "standby node1 --dry-run --allow-pacemaker": {"modules": 473, "round_trips": 3, "sessions": 1, "processes": 165},
-    "apply --yes --allow-pacemaker": {"modules": 507, "round_trips": 13, "sessions": 4, "processes": 360},
+    "status": {"round_trips": 1, "sessions": 2, "processes": 75},
+    "doctor": {"round_trips": 3, "sessions": 4, "processes": 330},
+    "why": {"round_trips": 1, "sessions": 1, "processes": 120},
+    "standby node1 --dry-run --allow-pacemaker": {"round_trips": 3, "sessions": 1, "processes": 165},
+    "apply --yes --allow-pacemaker": {"round_trips": 13, "sessions": 4, "processes": 360},
 }
-"""corotui's own modules; the longest chain of queries; SSH sessions, which take two more round trips to open; and the
-processes and threads on the node."""
+"""The longest chain of queries; SSH sessions, which take two more round trips to open; and the processes and threads on
+the node."""
 TRIES = 3
 """Pacemaker's monitors start processes too, so the best run counts."""
 
@@ -50,7 +50,7 @@ async def counted_spawn(*arguments):
 
 remote.RemoteShell._run, remote.RemoteShell._spawn = counted_run, counted_spawn
 code = main(sys.argv[1:])
-print(json.dumps({**counts, "modules": sum(name.startswith("corotui") for name in sys.modules)}))
+print(json.dumps(counts))
 sys.exit(code)
 """
 

@@ -40,6 +40,7 @@ def clean(practice: PracticeCluster, tmp_path: Path) -> Path:
     return directory(practice, tmp_path / "db")
 
 
+@pytest.mark.core
 def test_pressing_enter_repeatedly_in_console_sets_up_cluster_on_bare_nodes(practice_factory: PracticeFactory) -> None:
     bare = practice_factory(bare=True)
     with terminal(str(bare.directory)) as ui:
@@ -181,6 +182,7 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
     assert not any(known.read_text() for known in clean.rglob("known_hosts"))
 
 
+@pytest.mark.core
 def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: PracticeCluster, tmp_path: Path) -> None:
     where = directory(ring, tmp_path / "db")
     conf = execute(ring.name, "node1", ["cat", "/etc/corosync/corosync.conf"]).stdout

@@ -35,7 +35,7 @@ UPDATES = {
     "zypper": "zypper -n update",
 }
 """The commands of the manual."""
-IN_CI = ("ubuntu-24.04", "rhel-9", "rocky-10-dnf5", "sles-15")
+IN_FULL_RUN = ("ubuntu-24.04", "rhel-9", "rocky-10-dnf5", "sles-15")
 """One layout for each package manager. The others are part of the acceptance series."""
 SERIES = pytest.mark.acceptance
 
@@ -97,7 +97,9 @@ async def install_build_dependencies(machine: PracticeCluster, path: Path) -> li
     return [release.component for release in target.releases]
 
 
-@pytest.mark.parametrize("name", [name if name in IN_CI else pytest.param(name, marks=SERIES) for name in LAYOUTS])
+@pytest.mark.parametrize(
+    "name", [name if name in IN_FULL_RUN else pytest.param(name, marks=SERIES) for name in LAYOUTS]
+)
 async def test_first_day_and_later_update(machine: PracticeCluster, tmp_path: Path, name: str) -> None:
     layout = LAYOUTS[name]
     become(machine, layout)

@@ -167,6 +167,7 @@ async def wait_until_stops_are_past(practice: PracticeCluster) -> None:
     await asyncio.sleep(max(0.0, started + 62 - time.time()))
 
 
+@pytest.mark.core
 async def test_healthy_cluster_has_no_findings(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
         await wait_until_healthy(ring, shells)
@@ -247,6 +248,7 @@ async def test_fault_on_one_node_is_diagnosed_and_fixed(ring: PracticeCluster, f
         await wait_until_healthy(ring, shells)
 
 
+@pytest.mark.core
 async def test_hung_corosync_is_killed_and_started_again(ring: PracticeCluster) -> None:
     """The doctor itself resumes a suspended daemon, so this test supplies the remedy for a daemon that is stuck."""
     async with injected(ring, "daemon-hung") as shells:
@@ -294,6 +296,7 @@ async def test_differing_conf_on_cluster_member_is_a_warning(ring: PracticeClust
         assert "corotui pull" in found.remedies[0].manual
 
 
+@pytest.mark.core
 async def test_quorum_loss_is_reported_and_fixed_with_its_cause(ring: PracticeCluster) -> None:
     async with injected(ring, "majority-lost") as shells:
         found = await diagnosed(ring, shells, "daemon-stopped")

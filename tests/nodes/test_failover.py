@@ -64,6 +64,7 @@ def test_nft_accepts_the_rules_and_each_port_expires(ports: BlockedPorts) -> Non
     assert done.stdout.count("expires") == len(ports.cluster + ports.device)
 
 
+@pytest.mark.core
 def test_fencing_is_set_up_and_proven_without_exposing_the_password(tmp_path: Path) -> None:
     """One cluster serves all checks, to save time."""
     name = f"t{os.getpid()}-failover"

@@ -68,6 +68,7 @@ def fencing_history(practice: PracticeCluster) -> str:
     return inside(practice, "node1", "stonith_admin --history '*'")
 
 
+@pytest.mark.core
 def test_rolling_restart_leaves_resources_in_place(db: Path, running: PracticeCluster) -> None:
     places = running_resources(running, "node1", NODES)
     (db / "corosync.conf").write_text(conf_text(running) + NEEDS_RESTART)
@@ -188,6 +189,7 @@ def test_pacemaker_runs_again_after_rollback(db: Path, running: PracticeCluster)
     assert fencing_history(running) == history
 
 
+@pytest.mark.core
 def test_doctor_fix_starts_pacemaker_with_corosync(db: Path, running: PracticeCluster) -> None:
     """systemd stops Pacemaker together with corosync, but does not start it again with corosync."""
     practice_clusters.inject("daemon-stopped", "node3", name=running.name)

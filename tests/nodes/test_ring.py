@@ -93,6 +93,7 @@ async def test_query_reports_hung_daemon_after_timeout(ring: PracticeCluster) ->
     assert (found.reachable, found.running, found.hung) == (True, True, True)
 
 
+@pytest.mark.core
 async def test_watch_emits_one_event_each_time_a_node_stops_crashes_or_rejoins(ring: PracticeCluster) -> None:
     async with watched(ring) as updates:
         await until_healthy(updates)
@@ -140,6 +141,7 @@ async def test_watch_reports_quorum_lost_and_regained(ring: PracticeCluster) -> 
         await until(updates, "quorum-regained")
 
 
+@pytest.mark.core
 def test_status_json_and_exit_code_follow_cluster_health(ring: PracticeCluster) -> None:
     healthy = corotui("status", ring.directory, "--json")
     document = json.loads(healthy.stdout)

@@ -47,6 +47,7 @@ def db(practice: PracticeCluster, tmp_path: Path) -> Path:
     return rolled_out(practice, tmp_path / "db")
 
 
+@pytest.mark.core
 def test_token_change_is_reloaded_and_can_be_restored(db: Path, practice: PracticeCluster) -> None:
     conf = db / "corosync.conf"
     first = conf.read_bytes()
@@ -74,6 +75,7 @@ def test_token_change_is_reloaded_and_can_be_restored(db: Path, practice: Practi
     assert on_all(practice, "pidof corosync") == processes
 
 
+@pytest.mark.core
 def test_change_that_needs_restart_uses_rolling_restart(db: Path, practice: PracticeCluster) -> None:
     processes = on_all(practice, "pidof corosync")
     conf = db / "corosync.conf"
@@ -221,6 +223,7 @@ def test_full_disk_during_staging_changes_nothing(quick: Path, practice: Practic
     ],
     ids=["staged", "test", "commit", "start", "ring"],
 )
+@pytest.mark.core
 def test_recover_finishes_or_rolls_back_killed_rollout(
     at: object, finished: bool, quick: Path, practice: PracticeCluster
 ) -> None:

@@ -26,6 +26,7 @@ def status_since(practice: PracticeCluster, since: float) -> tuple[dict, list[di
     return status, [item for item in status["stability"]["disturbances"] if item["at"] >= since]
 
 
+@pytest.mark.core
 def test_pause_is_counted_once_and_explained_with_the_running_job(ring: PracticeCluster) -> None:
     since = time.time()
     inside(ring, "node2", "systemd-run -q --collect -u db-backup -p Type=oneshot --no-block sleep 10; sleep 1")

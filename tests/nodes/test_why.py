@@ -24,6 +24,7 @@ def why(path: Path, since: float) -> dict[str, Any]:
     return document(done)
 
 
+@pytest.mark.core
 def test_restart_is_reported_with_its_user_and_a_forged_line_is_ignored(ring: PracticeCluster, tmp_path: Path) -> None:
     time.sleep(11)  # stops within ten seconds of each other are one incident
     began = time.time()

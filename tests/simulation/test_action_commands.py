@@ -23,7 +23,7 @@ from corotui.errors import PlanChangedError
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from tests.support.cibs import edited
 from tests.support.described_documents import _described_documents
-from tests.support.pacemaker_tools import RELEASES
+from tests.support.pacemaker_tools import EACH_RELEASE
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.driver import KILLED, SINGLE, Driver, Start
 from tests.support.simulation.programs import Step
@@ -80,7 +80,7 @@ def expect_prompt_release(driver: Driver) -> None:
     driver.cib_tool = check_time
 
 
-@pytest.mark.parametrize("driver", RELEASES, indirect=True)
+@pytest.mark.parametrize("driver", EACH_RELEASE, indirect=True)
 def test_move_needs_the_flag_and_leaves_no_constraint(driver: Driver) -> None:
     assert driver.plan("move", "db", "node3", code=4)["required_flags"] == ["--allow-pacemaker"]
     assert driver.cib_changes == []

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import shutil
 import subprocess
 import weakref
 from collections.abc import AsyncIterator, Sequence
@@ -180,7 +179,9 @@ def run_wrapped(run: CommandRun, shell: str = "sh", stdin: bytes = b"") -> subpr
     return subprocess.run([shell, "-c", line], input=stdin, capture_output=True, check=False)
 
 
-@pytest.mark.parametrize("shell", [name for name in ("sh", "dash", "bash", "zsh", "fish") if shutil.which(name)])
+@pytest.mark.parametrize(
+    "shell", ["sh", "dash", "bash", *(pytest.param(name, marks=pytest.mark.slow) for name in ("zsh", "fish"))]
+)
 @pytest.mark.parametrize("seconds", [None, 5.0])
 async def test_command_wrapper_works_in_every_login_shell(shell: str, seconds: float | None) -> None:
     run = CommandRun("echo 'out  put'; cat; exit 3", False, seconds)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +16,7 @@ from tests.support.fake_proc import fake_proc, fake_process
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 from tests.support.isolation import isolated_path
 
-SHELLS = [shell for shell in (("sh",), ("bash", "--posix"), ("busybox", "ash")) if shutil.which(shell[0])]
+SHELLS = [("sh",), ("bash", "--posix"), pytest.param(("busybox", "ash"), marks=pytest.mark.slow)]
 
 
 class Process(TypedDict, total=False):

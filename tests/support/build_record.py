@@ -1,4 +1,4 @@
-"""Records that the builds from release archives have passed, so that CI can leave them out until their code changes."""
+"""Records that the builds from release archives have passed, so that --all can omit them until their code changes."""
 
 from __future__ import annotations
 

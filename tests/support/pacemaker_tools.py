@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -16,13 +17,13 @@ import pytest
 
 from corotui.practice import host_requirements, instances
 from corotui.practice.image import Image, ensure_image, spec_of_this_machine
-from corotui.stack.pacemaker.releases import TESTED_RELEASES
+from tests.support.project import CACHE
 
-RELEASES = {"2.0": "bullseye", "2.1": "bookworm", "3.0": "trixie", "3.0.3": "unstable"}
-PINNED = dict(zip(RELEASES, TESTED_RELEASES, strict=True))
-"""If Debian unstable no longer has its version, run the acceptance series, and update TESTED_RELEASES."""
+RELEASES = {"2.0": "bullseye", "2.1": "bookworm", "3.0": "trixie", "newest": "unstable"}
+"""The Debian release that provides each Pacemaker release. Any version that unstable has is accepted."""
 _WITH_NODE_IMAGE = ("2.1", "3.0")
-_CACHE = Path("/var/cache/corotui-tests")
+_KEPT_SECONDS = 7 * 24 * 3600
+"""After this time, the packages of unstable are downloaded again."""
 _TOOLS = ("cibadmin", "crm_attribute", "crm_mon", "crm_resource", "crm_simulate", "crm_verify")
 _WRAPPER = """\
 #!/bin/sh
@@ -31,6 +32,15 @@ PCMK_schema_directory={root}/usr/share/pacemaker exec {loader} --library-path {l
 
 
 _unmet_requirements = cache(host_requirements.unmet_requirements)
+
+
+def with_release(version: str, *values: object) -> object:
+    """Return the parameters of a test for a Pacemaker release. CI leaves out Debian 11 and unstable."""
+    marks = () if version in _WITH_NODE_IMAGE else pytest.mark.unpinned
+    return pytest.param(version, *values, marks=marks)
+
+
+EACH_RELEASE = [with_release(version) for version in RELEASES]
 
 
 def require_images() -> None:
@@ -44,11 +54,10 @@ def require_images() -> None:
 
 def _unpacked_packages(version: str) -> Path:
     """Return a tree with the tools and their libraries. A bootable image takes much longer."""
-    pinned = PINNED[version]
-    root = _CACHE / f"pacemaker-{pinned}"
-    _CACHE.mkdir(exist_ok=True)
-    with instances.lock("test-tools"), tempfile.TemporaryDirectory(dir=_CACHE) as temporary:
-        if root.exists():
+    root = CACHE / f"pacemaker-{RELEASES[version]}"
+    CACHE.mkdir(exist_ok=True)
+    with instances.lock("test-tools"), tempfile.TemporaryDirectory(dir=CACHE) as temporary:
+        if root.exists() and (version != "newest" or time.time() - root.stat().st_ctime < _KEPT_SECONDS):
             return root
         folder = Path(temporary)
         (folder / "lists").mkdir()
@@ -63,10 +72,12 @@ def _unpacked_packages(version: str) -> Path:
         }
         apt = ["apt-get", "-qq", *(f"-oDir::{name}={folder / path}" for name, path in settings.items())]
         subprocess.run([*apt, "update"], check=True)
-        download = ("install", "--download-only", "--no-install-recommends", f"pacemaker-cli-utils={pinned}*")
+        download = ("install", "--download-only", "--no-install-recommends", "pacemaker-cli-utils")
         subprocess.run([*apt, *download], check=True)
         for package in folder.glob("archives/*.deb"):
             subprocess.run(["dpkg-deb", "--extract", package, folder / "root"], check=True)
+        if root.exists():
+            root.rename(folder / "outdated")
         return (folder / "root").rename(root)
 
 

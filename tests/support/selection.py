@@ -7,7 +7,9 @@ all their tests, except the two series.
 from __future__ import annotations
 
 import os
+import sys
 from collections import Counter
+from collections.abc import Generator
 
 import pytest
 
@@ -17,15 +19,18 @@ GROUPS = {
     "vms": ("need virtual machines", "--vms"),
     "acceptance": ("are the acceptance series", "--acceptance"),
     "builds": ("build corosync from source", "--builds"),
-    "nodes": ("boot practice nodes", "--all"),
-    "root": ("need root", "--all"),
-    "slow": ("are slow", "--all"),
+    "core": ("are the core on practice nodes", "--ci"),
+    "nodes": ("boot other practice nodes", "--all"),
+    "unpinned": ("need Debian 11, unstable or the newest libraries", "--all"),
+    "root": ("need root", "--ci"),
+    "slow": ("are slow or need more programs", "--ci"),
 }
 """For each marker, what its tests do, and the option that runs them."""
-_REMAINING = {"builds", "nodes", "root", "slow"}
+_IN_CI = {"core", "root", "slow"}
+_ALL = {"quick", *_IN_CI, "builds", "nodes", "unpinned"}
 _SELECTIONS = {
-    "all": ({"quick", *_REMAINING}, "run all tests except the two series; needs root"),
-    "remaining": (_REMAINING, "run what --all adds to the quick tests"),
+    "ci": (_IN_CI, "run what CI runs after the quick tests; needs root"),
+    "all": (_ALL, "run all tests except the two series, or the files that have not passed yet; needs root"),
     "builds": ({"builds"}, "run the builds from release archives, and record that they passed"),
     "vms": ({"vms"}, "run the series with real SBD, DLM and DRBD in virtual machines"),
     "acceptance": ({"acceptance"}, "run the series on clusters that pcs and crmsh have built"),
@@ -40,14 +45,21 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         parser.addoption(f"--{name}", dest="selection", action="store_const", const=name, help=text)
 
 
+def group_of(item: pytest.Item) -> str:
+    for name in GROUPS:
+        if item.get_closest_marker(name):
+            return name
+    return "quick"
+
+
 def _names_tests(config: pytest.Config) -> bool:
     return bool(config.option.markexpr or config.option.file_or_dir)
 
 
-def _selected_groups(config: pytest.Config) -> set[str]:
+def selected_groups(config: pytest.Config) -> set[str]:
     selection = config.option.selection
     if selection is None:
-        return {"quick", *_REMAINING} if _names_tests(config) else {"quick"}
+        return _ALL if _names_tests(config) else {"quick"}
     groups, _ = _SELECTIONS[selection]
     if selection != "builds" and have_builds_passed():
         return groups - {"builds"}
@@ -57,7 +69,7 @@ def _selected_groups(config: pytest.Config) -> set[str]:
 @pytest.hookimpl(optionalhook=True, tryfirst=True)
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     selection = config.option.selection
-    if selection in ("vms", "acceptance") or (selection is None and _names_tests(config)):
+    if config.option.pending or selection in ("vms", "acceptance") or (selection is None and _names_tests(config)):
         return 0
     # Tests on nodes wait much of the time, so two more workers keep the CPUs busy without overload.
     return min((os.cpu_count() or 1) + (2 if selection else 0), _MAX_WORKERS)
@@ -65,11 +77,11 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    selected = _selected_groups(config)
+    selected = selected_groups(config)
     for item in items:
         if _ROOT_FIXTURE in item.fixturenames:
             item.add_marker(pytest.mark.root)
-    groups = {item: next((name for name in GROUPS if item.get_closest_marker(name)), "quick") for item in items}
+    groups = {item: group_of(item) for item in items}
     left_out = [item for item in items if groups[item] not in selected]
     items[:] = [item for item in items if groups[item] in selected]
     config.hook.pytest_deselected(items=left_out)
@@ -83,6 +95,18 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.skip("needs root")
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Add the test's group to its report. A quick test needs nothing that Linux can lack, so it may not be skipped."""
+    report = yield
+    report.group = group_of(item)
+    is_skipped = report.skipped and not hasattr(report, "wasxfail")
+    if is_skipped and report.group == "quick" and sys.platform == "linux":
+        report.outcome = "failed"
+        report.longrepr = f"A quick test may not be skipped. Mark it as slow. {report.longrepr[-1]}"
+    return report
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node) -> None:
     """Only the workers collect the tests."""
@@ -92,7 +116,7 @@ def pytest_testnodedown(node) -> None:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     left_out = config.stash.get(_LEFT_OUT, Counter())
-    if config.option.selection not in (None, "all", "remaining") or not left_out.keys() & GROUPS.keys():
+    if config.option.selection not in (None, "all", "ci") or not left_out.keys() & GROUPS.keys():
         return
     terminalreporter.section("left out")
     for name, (text, option) in reversed(GROUPS.items()):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os.path
 from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.diagnosis.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
 from corotui.stack.logs.gap_text import GAPS_OF_FILE, gap_text
 from corotui.stack.logs.model import GapKind, LogGap, NodeLogs
+from corotui.strings import common_prefix
 
 _RECORDS = {
     OptionalRecord.FENCE_HISTORY: "the fencing history",
@@ -23,7 +23,7 @@ def coverage_text(report: IncidentReport) -> list[str]:
     """Describe which logs were read on each node, and what is missing."""
     general = [gap_text(gap) for gap in (*report.gaps, *_file_gaps(report))]
     names = [source.name for logs in report.nodes for source in logs.sources]
-    common = os.path.commonprefix(names) if len(names) > 1 else ""  # noqa: RUF071 - cut at a slash below
+    common = common_prefix(names) if len(names) > 1 else ""
     folder = common[: common.rfind("/") + 1]
     by_node = [sentence for logs in report.nodes for sentence in _node_coverage(logs, folder)]
     by_node += [f"{item.node}: {unread_text(item)}" for item in report.unread]

@@ -1,4 +1,4 @@
 """Collect `NodeFacts` from a node with one script in one round trip.
 
-`facts.local_interfaces` requires netifaces, so it is imported only when needed.
+`facts.local_interfaces` requires netifaces, which is installed only on Linux. It is imported only when needed.
 """

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import hashlib
 import re
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -187,7 +188,7 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
         facts = parse_facts(shell.node, texts, names=to_resolve, sent=sent, received=received)
         hung, left_out = describe_limits(sections)
         facts = replace(facts, hung=hung, left_out=(*left_out, *facts.left_out))
-        if isinstance(shell, LocalShell):
+        if isinstance(shell, LocalShell) and sys.platform == "linux":  # netifaces is installed only on Linux
             from corotui.stack.facts.local_interfaces import with_local_interfaces
 
             return with_local_interfaces(facts)

@@ -25,6 +25,7 @@ from corotui.stack.facts.daemons import Service
 from corotui.stack.messages import start_reasons
 from tests.support.assertions import assert_never_raises
 from tests.support.doctor_assertions import nodes_in
+from tests.support.fake_proc import fake_proc
 from tests.support.isolation import isolated_path
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, recorded_nodes
 from tests.support.ring_outputs import recorded
@@ -90,6 +91,7 @@ def _run_script(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
     (tmp_path / "corosync.conf").write_text(conf)
     script = SCRIPT.script.text.replace("/etc/corosync/corosync.conf", str(tmp_path / "corosync.conf"))
     script = script.replace("/etc/systemd", str(tmp_path)).replace("/run/systemd/system*", "/none")
+    script = script.replace("PROC=/proc", f"PROC={fake_proc(tmp_path)}")
     mark = new_sentinel()
     done = subprocess.run(
         ["sh", "-s"],

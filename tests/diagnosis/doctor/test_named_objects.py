@@ -31,6 +31,7 @@ def examined(subject: FindingSubject, **evidence: object) -> Finding:
     return with_named_objects(build_context(CLUSTER, [node], None), FAILED, subject)
 
 
+@pytest.mark.slow  # needs ss
 def test_real_socket_has_its_resource_but_no_other_variable() -> None:
     functions = 'limit() { shift; "$@"; }; section() { "$2"; }'
     script = functions + LISTENERS_SECTION.replace("/var/lib/pacemaker", "/")

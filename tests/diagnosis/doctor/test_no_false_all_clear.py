@@ -14,7 +14,7 @@ from tests.support.archives import archive
 from tests.support.cibs import Tools, cib, edited, monitored, primitive, with_result
 from tests.support.command_line import CommandLine, run
 from tests.support.damaged_status import FAULTS, violations
-from tests.support.pacemaker_tools import RELEASES, path_with_tools, require_images, run_tool
+from tests.support.pacemaker_tools import RELEASES, path_with_tools, require_images, run_tool, with_release
 
 __all__ = ["run"]
 
@@ -232,7 +232,7 @@ def tools(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.root
-@pytest.mark.parametrize(("tools", "first"), list(zip(RELEASES, range(4), strict=True)), indirect=["tools"])
+@pytest.mark.parametrize(("tools", "first"), list(map(with_release, RELEASES, range(4))), indirect=["tools"])
 async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: Tools, first: int) -> None:
     counts: Counter[str] = Counter()
     for seed in range(first, len(FAULTS), len(RELEASES)):

@@ -22,7 +22,7 @@ from corotui.stack.pacemaker.offline import local_shell
 from corotui.stack.pacemaker.values import INFINITY
 from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START
-from tests.support.pacemaker_tools import RELEASES, for_release, path_with_tools, require_images
+from tests.support.pacemaker_tools import EACH_RELEASE, for_release, path_with_tools, require_images
 
 pytestmark = pytest.mark.root
 
@@ -119,7 +119,7 @@ def decision(run: CommandLine, folder: Path) -> dict[str, Any]:
     return json.loads(output)["incidents"][0]["decisions"][0]
 
 
-@pytest.mark.parametrize("version", RELEASES)
+@pytest.mark.parametrize("version", EACH_RELEASE)
 @pytest.mark.parametrize("case", CASES)
 def test_cause_is_the_difference_without_which_the_action_disappears(
     run: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: str, version: str

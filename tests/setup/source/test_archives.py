@@ -146,7 +146,7 @@ class LocalShell(FakeShell):
         super().__init__(local_processes(environ=environ, inherit=False), "a")
 
 
-@pytest.fixture(params=["curl", "wget"])
+@pytest.fixture(params=[pytest.param(name, marks=pytest.mark.slow) for name in ("curl", "wget")])
 def tools(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """Return a PATH directory that has either curl or wget, but not both."""
     folder = tmp_path / "bin"

@@ -217,6 +217,7 @@ async def test_missing_ssh_client_suggests_the_package(
     assert caught.value.node == "a"
 
 
+@pytest.mark.slow  # needs sshd
 @pytest.mark.parametrize(
     ("allowed", "used"),
     [

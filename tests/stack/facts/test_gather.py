@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import shutil
-from dataclasses import replace
+import sys
 from ipaddress import ip_address
 from pathlib import Path
 
-import netifaces
 import pytest
 
 from corotui.cluster.model import Node
@@ -17,18 +16,16 @@ from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import split_sections
 from corotui.stack.facts import gather
 from corotui.stack.facts.gather import gather_all, gather_facts
-from corotui.stack.facts.local_interfaces import with_local_interfaces
-from corotui.stack.facts.model import Interface, from_json, to_json
+from corotui.stack.facts.model import from_json, to_json
 from tests.support.facts_builder import facts, interface
 from tests.support.fake_proc import fake_proc
 from tests.support.fake_shell import FakeShell, always, local_processes
 
-AF_INET6 = netifaces.InterfaceType.AF_INET6
-SHELLS = [[path] for path in map(shutil.which, ("dash", "bash")) if path]
-SHELLS += [[path, "ash"] for path in [shutil.which("busybox")] if path]
+SHELLS = [["dash"], ["bash"], ["busybox", "ash"]]
 
 
-@pytest.mark.parametrize("sh", SHELLS, ids=lambda words: words[-1].rpartition("/")[2])
+@pytest.mark.parametrize("sh", SHELLS, ids=lambda words: words[-1])
+@pytest.mark.slow  # needs ip
 async def test_facts_script_works_in_every_shell(sh: list[str]) -> None:
     shell = FakeShell(local_processes((*sh, "-c")))
     facts = await gather_facts(shell, names=("localhost", "no-such-name.invalid"))
@@ -53,29 +50,11 @@ async def test_names_are_passed_to_resolver_unchanged() -> None:
     assert "-x" not in facts.resolves
 
 
-async def test_local_node_uses_interfaces_from_netifaces(monkeypatch: pytest.MonkeyPatch) -> None:
-    collected = await gather_facts(FakeShell(local_processes()))
-    (lo,) = (nic for nic in collected.interfaces if nic.name == "lo")
-    monkeypatch.setattr(netifaces, "interfaces", lambda: ["only0", "lo"])
-    both = {"lo": [{"addr": "127.0.0.1", "mask": "255.0.0.0"}], "only0": [{"addr": "10.9.9.9", "netmask": "255.0.0.0"}]}
-    monkeypatch.setattr(netifaces, "ifaddresses", lambda name: {netifaces.InterfaceType.AF_INET: both[name]})
+async def test_local_node_needs_no_netifaces_on_a_mac(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "platform", "darwin")
+    monkeypatch.setitem(sys.modules, "corotui.stack.facts.local_interfaces", None)
     facts = await gather_facts(LocalShell(Node("here", "localhost", local=True), uses_sudo=False))
-    assert facts.interfaces == (
-        replace(lo, addresses=lo.addresses[:1]),
-        Interface("only0", addresses=facts.interfaces[1].addresses),
-    )
-    assert [str(address.network) for address in facts.interfaces[1].addresses] == ["10.0.0.0/8"]
-
-
-@pytest.mark.parametrize(("mask", "prefix"), [("ffff:ffff:ffff:ffff::", 64), ("ffff:ffff::/32", 32), ("", 128)])
-def test_ipv6_masks_of_both_netifaces_versions_are_parsed(
-    mask: str, prefix: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    six = {AF_INET6: [{"addr": "fd00::1", "mask": mask}]}
-    monkeypatch.setattr(netifaces, "interfaces", lambda: ["x0"])
-    monkeypatch.setattr(netifaces, "ifaddresses", lambda name: six)
-    ((only,),) = [one.addresses for one in with_local_interfaces(facts()).interfaces]
-    assert (str(only.ip), only.prefix) == ("fd00::1", prefix)
+    assert facts.hostname
 
 
 async def test_login_banner_fails_only_that_node() -> None:

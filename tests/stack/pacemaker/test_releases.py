@@ -5,15 +5,23 @@ from __future__ import annotations
 import pytest
 
 from corotui.engine.predict.prediction import release_risks
+from corotui.stack.pacemaker.releases import TESTED_RELEASES
 from corotui.stack.pacemaker.status_xml import parse_status
+from corotui.stack.pacemaker.values import version_numbers
 from tests.support.cibs import cib
-from tests.support.pacemaker_tools import PINNED, run_tool
+from tests.support.pacemaker_tools import RELEASES, run_tool
 
 pytestmark = pytest.mark.root
 
 
-def test_tools_have_the_pinned_release(tools):
-    assert run_tool(tools.version, "", "crm_mon", "--version").split()[:2] == ["Pacemaker", PINNED[tools.version]]
+def test_tools_have_the_tested_release(tools):
+    name, found, *_ = run_tool(tools.version, "", "crm_mon", "--version").split()
+    tested = dict(zip(RELEASES, TESTED_RELEASES, strict=True))[tools.version]
+    assert name == "Pacemaker"
+    if tools.version == "newest":
+        assert version_numbers(found) >= version_numbers(tested)
+    else:
+        assert found == tested
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ refuses that, and no packet is sent. corotui's own query gets its answers from a
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import subprocess
@@ -16,15 +17,16 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from corotui.bootstrap import PINS, pinned_environment
 from corotui.manual import GUIDE
 from corotui.practice import PracticeCluster, instances, network, power
 from tests.support.nodes import ec2_emulator
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ec2_emulator import REGION
 from tests.support.nodes.ring_setup import inside
+from tests.support.project import CACHE, PROJECT
 
-_MOTO = Path("/var/cache/corotui-tests/moto-5.1.1")
-_REQUIREMENTS = ("moto[ec2,iam]==5.1.1", "flask", "flask-cors")
+_MOTO = CACHE / f"moto-{sys.implementation.cache_tag}-{hashlib.sha256(PINS.read_bytes()).hexdigest()[:12]}"
 DOWNLOAD_AGENT = "apt-get -q -y --download-only --install-recommends install fence-agents-aws"
 # The formats are those of tests/fixtures/clouds/ec2.
 _INSTANCE = r"""
@@ -94,7 +96,7 @@ def _install_moto() -> None:
     with instances.lock("test-moto"), tempfile.TemporaryDirectory(dir=_MOTO.parent) as folder:
         if not _MOTO.exists():
             pip = [sys.executable, "-m", "pip", "install", "-q", "--no-compile", "--target", f"{folder}/moto"]
-            subprocess.run([*pip, *_REQUIREMENTS], check=True)
+            subprocess.run([*pip, *PROJECT["optional-dependencies"]["ec2"]], env=pinned_environment(), check=True)
             Path(folder, "moto").rename(_MOTO)
 
 

@@ -14,8 +14,9 @@ from pathlib import Path
 from corotui.practice.image import Image, ensure_image, releases, run_in_image
 from corotui.practice.instances import place_file
 from corotui.practice.subprocesses import run
+from tests.support import project
 
-CACHE = Path("/var/cache/corotui-tests/vms")
+CACHE = project.CACHE / "vms"
 GUESTS = 4
 _FILES = Path(__file__).with_name("files")
 _INSTALLED_FILES = {

@@ -1,0 +1,22 @@
+"""Operations on text and bytes that the standard library lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeVar
+
+_Text = TypeVar("_Text", str, bytes)
+
+
+def common_prefix(texts: Sequence[_Text]) -> _Text:
+    """Return the longest beginning that all texts share. There must be at least one text.
+
+    Python 3.15 deprecates `os.path.commonprefix`, and has no replacement for text that is not a path.
+    """
+    # All other texts sort between these two, so they also share their beginning.
+    first = min(texts)
+    last = max(texts)
+    for index, character in enumerate(first):
+        if character != last[index]:
+            return first[:index]
+    return first
