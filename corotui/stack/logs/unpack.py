@@ -37,7 +37,7 @@ DAMAGE = (
 
 _HEAD = 512
 _MAX_READ = 8 << 20
-"""Maximum size of one read from a tar archive. tarfile reads an extended header whole, whatever size it claims."""
+"""Maximum size of one read from a tar archive, and of the headers of one file, which tarfile keeps in memory."""
 _MAX_PADDING = 1 << 20
 _MAX_XZ_MEMORY = 128 << 20  # `xz -9` needs 65 MiB
 _GZIP = b"\x1f\x8b"
@@ -174,7 +174,7 @@ class FileWalk:
     def _tar(self, content: _Stream, place: ArchivePlace, depth: int) -> Iterator[WalkItem]:
         source = _ForwardOnly(content)
         with tarfile.TarFile(fileobj=cast("IO[bytes]", source)) as archive:
-            while member := archive.next():
+            while member := source.next_member(archive):
                 self._budget.add_member()
                 # tarfile keeps every header, which takes about 1 GB for an archive at the limit.
                 archive.members.clear()  # type: ignore[attr-defined]
@@ -296,11 +296,25 @@ class _ForwardOnly:
     def __init__(self, content: _Stream) -> None:
         self._content = content
         self._position = 0
+        self._header_size = 0
+        self._is_in_header = True  # tarfile reads the first header when it opens the archive
         self.last_read = b""
 
+    def next_member(self, archive: tarfile.TarFile) -> tarfile.TarInfo | None:
+        self._header_size = 0
+        self._is_in_header = True
+        member = archive.next()
+        self._is_in_header = False
+        return member
+
     def read(self, size: int) -> bytes:
-        if not 0 <= size <= _MAX_READ:
+        if self._is_in_header:  # newer versions of Python read a large header in parts
+            self._header_size += size
+        if not 0 <= size <= _MAX_READ or self._header_size > _MAX_READ:
             raise InputLimitError(f"{_MAX_READ >> 20} MiB for a file header")
+        return self._read(size)
+
+    def _read(self, size: int) -> bytes:
         data = self._content.read(size)
         self._position += len(data)
         self.last_read = data
@@ -310,7 +324,7 @@ class _ForwardOnly:
         if position < self._position:
             raise tarfile.ReadError("a header points backwards")
         while self._position < position:
-            if not self.read(min(position - self._position, 1 << 20)):
+            if not self._read(min(position - self._position, 1 << 20)):
                 break
         return self._position
 
