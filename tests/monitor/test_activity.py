@@ -12,6 +12,7 @@ from corotui.monitor.stability.activity import measured_load, parse_activity
 from corotui.monitor.stability.model import NodeLoad, Period, RingReading
 from corotui.monitor.stability.observation import Observation, ObservationKind, describe_observation
 from corotui.ssh.remote_script import OutputSection
+from corotui.stack.logs.sudo_commands import without_secrets
 from tests.support.stability import RECORDINGS
 
 STALLS = json.loads(lzma.decompress((RECORDINGS / "activity.json.xz").read_bytes()))
@@ -35,6 +36,20 @@ def test_cron_job_is_named_without_its_secrets() -> None:
     assert "hunter2" not in repr(found)
     assert "s3cret" not in repr(found)
     assert not of_kind(found, ObservationKind.SYSSTAT)  # its samples are from a later time
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "mkdir -p /srv/b && 7z a -pHunter2x /srv/b/x.7z /srv/data",
+        "systemctl is-active db; mysqldump -pHunter2x db >/srv/b",
+        "pcs config | gpg -c --passphrase Hunter2x",
+        "PGPASSWORD='my Hunter2x' pg_dump db",
+        "A=1 rm -f /tmp/x || zip -P Hunter2x /srv/b",
+    ],
+)
+def test_shell_line_shows_no_secret_whatever_its_first_program(line: str) -> None:
+    assert "Hunter2x" not in without_secrets(line)
 
 
 def test_job_that_has_ended_is_not_named() -> None:

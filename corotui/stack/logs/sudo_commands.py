@@ -21,6 +21,7 @@ _PLAIN_PROGRAM = regex(
     r"|networkctl|netplan|logrotate|a2(?:en|dis)\w+|apache2?ctl"
 )
 """The programs whose arguments hold no secret."""
+_QUOTING = regex(r"['\"\\`(]")
 _SHELL_WORD = regex(r"[^\s'\";|&<>]+")
 _HARMLESS_WORD = regex(
     r"/(?:etc|usr|var|srv|opt|run|dev|mnt|home|root|lib|proc|sys|tmp|data)(?:/[\w.@+-]+)*/?|[0-9.]{7,15}(?:/\d+)?"
@@ -36,18 +37,22 @@ def shown_command(command: str) -> str:
     is_query = any(map(_READ_ONLY_ARGUMENT.fullmatch, arguments[:4])) and program not in ("sh", "bash")
     if is_query or _READ_ONLY_PROGRAM.fullmatch(program) or _STATUS_QUERY.fullmatch(" ".join((program, *arguments))):
         return ""
-    return without_secrets(command)
+    # sudo logs the arguments of one program. Only a shell line can have other programs after a harmless one.
+    return without_secrets(command, is_shell_line=False)
 
 
-def without_secrets(command: str) -> str:
+def without_secrets(command: str, *, is_shell_line: bool = True) -> str:
     """Return a command line with "…" in place of the words that could be secrets."""
     path, *arguments = command.split() or [""]
     program = path.rpartition("/")[2]
     if "=" in path:  # a variable before the program
-        return f"{path.partition('=')[0]}=… {without_secrets(' '.join(arguments[:50]))}".strip()
-    if _PLAIN_PROGRAM.fullmatch(program):
+        if is_shell_line and _QUOTING.search(path):  # its value can continue after a space
+            return f"{path.partition('=')[0]}=…"
+        rest = without_secrets(" ".join(arguments[:50]), is_shell_line=is_shell_line)
+        return f"{path.partition('=')[0]}=… {rest}".strip()
+    if _PLAIN_PROGRAM.fullmatch(program) and not is_shell_line:
         words = arguments
-    elif _CLUSTER_TOOL.fullmatch(program):
+    elif _CLUSTER_TOOL.fullmatch(program) and not is_shell_line:
         words = _without_values(arguments)
     else:
         inner = _SHELL_WORD.findall(" ".join(arguments))
