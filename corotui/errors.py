@@ -154,7 +154,8 @@ class NodeUnreachableError(CorotuiError):
 
     `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run. `form_step` replaces a
     `next_step` that refers to flags or files, if the operator has a form for the SSH settings. `needs_password` is True
-    if a prompt for a password or passphrase was declined or could not be shown.
+    if a prompt for a password or passphrase was declined or could not be shown. `is_refused` is True if the node's own
+    address has refused the connection.
     """
 
     exit_code = 3
@@ -169,8 +170,10 @@ class NodeUnreachableError(CorotuiError):
         changed: str = NOTHING_CHANGED,
         form_step: str = "",
         needs_password: bool = False,
+        is_refused: bool = False,
     ) -> None:
         super().__init__(what, node=node, changed=changed, next_step=next_step)
+        self.is_refused = is_refused
         self.stage = stage
         self.form_step = form_step
         self.needs_password = needs_password

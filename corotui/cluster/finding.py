@@ -185,6 +185,11 @@ class Remedy:
         return self.changes_node or self.starts_daemon
 
     @property
+    def has_own_checks(self) -> bool:
+        """True if the plan first checks that a node is dead or that data is outdated. Pasted commands would not."""
+        return self.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(self.rebuilds)
+
+    @property
     def shown_commands(self) -> tuple[str, ...]:
         """The commands with which an operator could apply the remedy by hand."""
         return (*self.commands, *self.manual_commands)
@@ -278,6 +283,12 @@ def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:
         else:
             brief.append(replace(finding, evidence=_deciding_evidence(finding), ruled_out=()))
     return tuple(brief)
+
+
+def without_checked_commands(finding: Finding) -> Finding:
+    """Return a finding without the commands that only corotui should run."""
+    remedies = [replace(item, commands=()) if item.has_own_checks else item for item in finding.remedies]
+    return replace(finding, remedies=tuple(remedies))
 
 
 def _deciding_evidence(finding: Finding) -> tuple[Evidence, ...]:

@@ -100,9 +100,6 @@ class Guard:
         effect = await cluster.predict(step.scenario, self.ready_commands)
         if effect is None:
             return Clearance(step, self._judge_unknown(step))
-        # To keep a service down is worse than anything that the return can do to the other services.
-        if step.direction is not Direction.FORWARD and effect.restores_service:
-            return Clearance(step, harms=effect.harms)
         clearance = await self._compare(step, effect, cluster)
         if clearance.obstacle:
             return clearance
@@ -150,12 +147,16 @@ class Guard:
 
     def _judge_unknown(self, step: GuardedStep) -> str:
         """Unknown is not safe, with three exceptions."""
-        if self._accepts_unknown(step):
+        if step.direction is Direction.ROLLBACK:  # the failed change itself may be the reason why a query fails
             return ""
         # No other Pacemaker may be left, and only this start can then end the outage.
         if step.scenario.starting and not self._expects_checked_move():
             return ""
-        return UNKNOWN_STATE.text
+        if not self.accepted.covers(Harm(HarmKind.UNKNOWN)):
+            return UNKNOWN_STATE.text
+        if self.ready_commands:  # no flag skips them
+            return f"{UNKNOWN_STATE.text}, and so is the node on which a readiness command must pass"
+        return ""
 
     def _expects_checked_move(self) -> bool:
         return any(self.accepted.covers(Harm(HarmKind.INTERRUPTION, service)) for service in self.ready_commands)

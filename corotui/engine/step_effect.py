@@ -32,7 +32,7 @@ from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.simulation import Simulation, simulate
 from corotui.stack.replication.query import with_replication
-from corotui.stack.replication.repair import describe_fatal_start, fatal_starts, unchecked_starts
+from corotui.stack.replication.repair import describe_fatal_start, fatal_starts, promoted_nodes, unchecked_starts
 from corotui.stack.replication.stored import query_stored
 
 _READY_LIMIT = 30.0  # seconds
@@ -121,7 +121,6 @@ class StepEffect:
     data: tuple[DataImpact, ...] = ()
     unplanned_stops: tuple[Action, ...] = ()
     """The interruptions of resources that the plan leaves alone."""
-    restores_service: bool = False
     next_hosts: tuple[tuple[str, str], ...] = ()
     """Each working service with a node that takes it over."""
     remaining_standbys: tuple[tuple[str, str], ...] = ()
@@ -154,7 +153,6 @@ def effect_of(simulation: Simulation, assumed: Assumptions, ready_commands: Mapp
         (*resets, *service_harms(services, data)),
         data,
         tuple(action for action in simulation.actions if action.interrupts and action.resource in protected),
-        any(impact.effect is ServiceEffect.STARTS for impact in services),
         tuple(hosts),
         tuple(item for item in standbys if item not in hosts),
     )
@@ -205,7 +203,8 @@ class LiveCluster:
         unchecked = unchecked_starts(stored, nodes)
         if unchecked and not accepts_unknown:
             return f"the query of the data of {unchecked[0].database.resource} on {unchecked[0].node} has failed"
-        return next(map(describe_fatal_start, fatal_starts(stored, nodes)), "")
+        fatal = fatal_starts(stored, promoted_nodes(self._assumed.pacemaker), nodes)
+        return next(map(describe_fatal_start, fatal), "")
 
     async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str:
         """Return a phrase that says how the command has failed, or ""."""

@@ -278,7 +278,10 @@ class Connector:
             step = (
                 "Check that the machine is running, that the address is correct, and that no firewall blocks the port."
             )
-        raise NodeUnreachableError(what, node=self.node, stage="connect", next_step=step, form_step=form_step)
+        is_refused = failure.errno == errno.ECONNREFUSED and not self.is_jump_host
+        raise NodeUnreachableError(
+            what, node=self.node, stage="connect", next_step=step, form_step=form_step, is_refused=is_refused
+        )
 
     async def _connect_to(self, kind: int, address: Any, seconds: float) -> socket.socket:
         """Return a TCP connection to one address. Raises OSError."""

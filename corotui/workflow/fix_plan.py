@@ -160,8 +160,7 @@ def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
 
 def beside_plan(remedy: Remedy) -> Remedy:
     """Return a remedy without the risks that its plan repeats from newer queries."""
-    is_repeated = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(remedy.rebuilds)
-    return replace(remedy, consequence="") if is_repeated else remedy
+    return replace(remedy, consequence="") if remedy.has_own_checks else remedy
 
 
 def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:

@@ -10,6 +10,7 @@ from functools import partial
 from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
 from corotui.changes.config.execute.rollback import UNCHANGED
 from corotui.changes.config.model import Plan, intent_of
+from corotui.changes.fix.checks import OtherSources
 from corotui.changes.fix.impact import (
     FixForecast,
     changes_settings,
@@ -69,6 +70,7 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.qnetd_host import examine_qnetd
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.setup_errors import (
     fixable_errors,
@@ -217,8 +219,10 @@ class Fixes(Operations):
         shells = shells.for_nodes(name for name in shells.by_node if name not in unstable)
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
-        read_history = partial(replication_history, self.directory)
-        return await forecast_fix(remedies, situation, shells, state.evidence, read_history)
+        sources = OtherSources(
+            partial(replication_history, self.directory), partial(examine_qnetd, self.directory, state.cluster)
+        )
+        return await forecast_fix(remedies, situation, shells, state.evidence, sources)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.

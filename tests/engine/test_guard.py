@@ -79,8 +79,7 @@ async def passes(guard: Guard, step: GuardedStep, *effects, **more) -> bool:
         ((), STANDBY, OTHER_STOP, False),
         ((), START, OTHER_STOP, True),
         ((UNKNOWN,), STANDBY, OTHER_STOP, True),
-        ((), START, replace(MOVE, restores_service=True), True),
-        ((), STANDBY, replace(MOVE, restores_service=True), False),
+        ((), START, LOSS, False),
         ((INTERRUPTION,), STANDBY, None, False),
         ((UNKNOWN,), STANDBY, None, True),
         ((), ROLLBACK, None, True),
@@ -164,6 +163,11 @@ async def test_step_is_predicted_again_after_readiness_commands(later):
     assert await passes(guard_with(INTERRUPTION), STANDBY, MOVE, later)
 
 
+async def test_accepted_unknown_impact_does_not_skip_a_readiness_command():
+    assert not await passes(guard_with(UNKNOWN, db="ready"), STANDBY, None)
+    assert await passes(guard_with(UNKNOWN, db="ready"), ROLLBACK, None)
+
+
 async def test_unpredictable_start_is_refused_if_it_may_need_a_readiness_command():
     assert not await passes(guard_with(INTERRUPTION, db="ready"), START, None)
     assert await passes(guard_with(db="ready"), START, None)
@@ -211,7 +215,6 @@ def test_quorum_device_stops_only_if_the_members_have_quorum_without_it(views, e
 
 @pytest.mark.parametrize("nodes", [("node2",), ()])
 async def test_start_on_crashed_data_is_refused_unless_resources_are_unmanaged(nodes: tuple[str, ...]) -> None:
-    restores = StepEffect(restores_service=True)
-    assert not await passes(guard_with(), START, restores, nodes=nodes, crashed=("node1",))
-    assert await passes(guard_with(), START, restores, nodes=nodes, crashed=("node3",))
-    assert await passes(guard_with(), replace(START, is_unmanaged=True), restores, nodes=nodes, crashed=("node1",))
+    assert not await passes(guard_with(), START, NOTHING, nodes=nodes, crashed=("node1",))
+    assert await passes(guard_with(), START, NOTHING, nodes=nodes, crashed=("node3",))
+    assert await passes(guard_with(), replace(START, is_unmanaged=True), NOTHING, nodes=nodes, crashed=("node1",))

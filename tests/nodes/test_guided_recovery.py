@@ -21,6 +21,6 @@ def test_following_the_doctor_after_a_power_cut_restores_the_cluster_and_keeps_t
         assert (result["lost_writes"], result["unannounced_fencings"]) == (0, 0), result
         assert result["fencings"] == 1, result  # the confirmation that the node is dead
         assert any({"declared-dead", "data-loss"} <= set(step) for step in result["steps"]), result
-        assert output_of(site.practice, former, f"cat {DATA}.old-*/PG_VERSION")
+        assert output_of(site.practice, former, f"cat {DATA}/.old-*/PG_VERSION")
         setting = "runuser -u postgres -- psql -Atc 'SHOW synchronous_standby_names'"
         assert output_of(site.practice, site.database.primary(), setting) == "ANY 1 (*)"

@@ -18,6 +18,7 @@ from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
+from tests.support.stored_data import PLAIN_LAYOUT
 
 FOLDER = Path(__file__).parents[1] / "fixtures" / "doctor"
 NAMES = ("node1", "node2", "node3")
@@ -56,6 +57,9 @@ class RecordedNode(FakeShell):
         self.survey: Sections = {}
         """The output of the script that runs if something is wrong."""
         self.stored = ""
+        self.layout = PLAIN_LAYOUT
+        self.pinged = ""
+        """The addresses that answer its pings."""
         """What the files of each database show."""
         self.hung_tool = ""
         """A tool that timed out in the facts script."""
@@ -82,7 +86,12 @@ class RecordedNode(FakeShell):
             mark = mark_of(request.stdin)
             name = f"data-{request.command.split()[3]}"
             return Reply(f"{mark} begin {name}\n{self.stored}\n{mark} end {name} {int(not self.stored)}\n".encode())
-        if request.command.startswith(("sh -s logs", "sh -s ring-log", "sh -s activity")):
+        if request.command.startswith("sh -s data-layout"):
+            mark = mark_of(request.stdin)
+            return Reply(f"{mark} begin layout\n{self.layout}\n{mark} end layout 0\n".encode())
+        if request.command.startswith("sh -s ping"):
+            return Reply(self.pinged.encode())
+        if request.command.startswith(("sh -s fence-", "sh -s logs", "sh -s ring-log", "sh -s activity")):
             return Reply(b"")
         if request.command.startswith("sh -s routes"):
             if self.routes is None:

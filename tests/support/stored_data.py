@@ -9,6 +9,7 @@ from pathlib import Path
 from corotui.stack.replication.stored import Database, StoredData, parse_stored
 
 OUTPUTS: dict[str, str] = json.loads((Path(__file__).parents[1] / "fixtures/replication/stored.json").read_text())
+PLAIN_LAYOUT = "entry: PG_VERSION\nentry: base\nentry: pg_wal\nentry: postgresql.conf\nfree: 12313096\nsize: 22716"
 PAF = Database("db", "db-clone", "postgres", "/usr/bin", "/srv/data", "/srv/data")
 PGSQL = replace(PAF, lock_file="/var/lib/pgsql/tmp/PGSQL.lock")
 

@@ -2,37 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
 
 from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.cluster.finding import DECLARED_DEAD, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.life_probes import QnetdQuery, probe_missing, query_devices, query_qnetd_of
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
-from corotui.errors import AuthenticationError, HostKeyError
 from corotui.monitor.data_at_stake import data_at_stake
+from corotui.monitor.liveness import LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.model import RingEvent
 from corotui.monitor.resources import STILL_RUNNING_RISK
-from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.stack.pacemaker.query import fetch_cib
-from corotui.stack.power.devices import configured_devices
-from corotui.stack.power.matrix import PowerCell, PowerState
-from corotui.stack.power.query import query_one_target
-from corotui.stack.replication.repair import DataDamage, data_problems
+from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes
 from corotui.stack.replication.stored import StoredData, query_stored
 
-_PING = RemoteScript(
-    'shift\nfor address; do ping -n -c 2 -w 3 -- "$address" >/dev/null 2>&1 && echo "$address" & done\nwait\n',
-    timeout=15.0,
-    name="ping",
-)
+_DIAGNOSE_AGAIN = "Run `corotui doctor` again."
 _POWER_LIMIT = 20.0
 """Seconds for a fence device. That of a dead machine often does not answer, and the service is down meanwhile."""
 
@@ -46,8 +39,16 @@ class FixChecks:
     data: tuple[DataImpact, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class OtherSources:
+    """How to read what is not on the nodes."""
+
+    read_history: Callable[[], Sequence[RingEvent]]
+    query_qnetd: QnetdQuery
+
+
 async def check_remedies(
-    remedies: Sequence[Remedy], situation: Situation, shells: Shells, assumed: Assumptions, history: Sequence[RingEvent]
+    remedies: Sequence[Remedy], situation: Situation, shells: Shells, assumed: Assumptions, sources: OtherSources
 ) -> FixChecks:
     """Query the nodes again, because the diagnosis may be old. Changes nothing."""
     dead = nodes_of(remedies, PacemakerChange.CONFIRM_DEAD)
@@ -55,25 +56,22 @@ async def check_remedies(
     rebuilds = [remedy for remedy in remedies if remedy.rebuilds]
     if not (dead or released or rebuilds):
         return FixChecks()
+    stack = stack_of(situation.inputs.snapshots)
     stored = await query_stored(shells, assumed.databases, assumed.all_names)
-    fatal = [item for item in data_problems(stored) if item.causes_fencing and item.data.node in released]
-    refusals = [*map(refuse_fatal_start, fatal), *_refuse_rebuilds(rebuilds, stored, assumed)]
+    problems = list(data_problems(stored, promoted_nodes(stack.status)))
+    refusals = [*_refuse_releases(released, stored, problems), *_refuse_rebuilds(rebuilds, problems, assumed)]
     data = [
         DataImpact(remedy.rebuilds, DataEffect.UNKNOWN, f"the rebuild may delete writes that only {remedy.node} has")
         for remedy in rebuilds
     ]
     if not dead:
         return FixChecks(tuple(refusals), data=tuple(data))
-    names = [assumed.own_name(name) for name in dead]
-    cells = await _power_states(names, shells, assumed)
-    signs = signs_of_life(names, situation, shells, cells, await _answered_pings(names, situation, shells))
-    for name, sign in signs.items():
-        next_step = "Power the node off or bring it back into the cluster. Then run `corotui doctor` again."
-        refusals.append(Refusal("node-alive", f"{name} is not dead, because {sign}.", next_step=next_step))
-    stack = stack_of(situation.inputs.snapshots)
+    lives = await _check_lives([assumed.own_name(name) for name in dead], situation, shells, assumed, sources)
+    refusals += [_refuse_declaration(life) for life in lives if not life.may_be_declared_dead]
     if stack.status is not None and stack.cib is not None:
+        history = await asyncio.to_thread(sources.read_history)
         data += data_at_stake(stack.status, stack.cib, stored, history)
-    return FixChecks(tuple(refusals), (_declared_dead(names, cells),), tuple(data))
+    return FixChecks(tuple(refusals), (_declared_dead(lives),), tuple(data))
 
 
 def nodes_of(remedies: Sequence[Remedy], change: PacemakerChange) -> tuple[str, ...]:
@@ -81,74 +79,69 @@ def nodes_of(remedies: Sequence[Remedy], change: PacemakerChange) -> tuple[str, 
     return tuple(node for remedy in remedies if remedy.pacemaker_change is change for node in remedy.pacemaker_nodes)
 
 
+def _refuse_releases(
+    nodes: Sequence[str], stored: Sequence[StoredData], problems: Sequence[DataProblem]
+) -> Iterator[Refusal]:
+    """A hold may end only if the data is known to be usable."""
+    for problem in problems:
+        if problem.data.node not in nodes:
+            continue
+        if problem.causes_fencing:
+            yield refuse_fatal_start(problem)
+        elif problem.data.node in problem.data.database.held_nodes:
+            yield Refusal(CHECK_FAILED, f"{problem.reason}.", next_step=_DIAGNOSE_AGAIN)
+    for data in stored:
+        if data.node in nodes and data.node in data.database.held_nodes and not data.is_answered:
+            what = f"The query of the data of {data.database.resource} on {data.node} has failed."
+            yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
+
+
 def _refuse_rebuilds(
-    rebuilds: Sequence[Remedy], stored: Sequence[StoredData], assumed: Assumptions
+    rebuilds: Sequence[Remedy], problems: Sequence[DataProblem], assumed: Assumptions
 ) -> Iterator[Refusal]:
     """A rebuild must never replace data that is in use, or that has become the best copy."""
     copied = (DataDamage.DIVERGED, DataDamage.MISSING)
-    diverged = [problem.data for problem in data_problems(stored) if problem.damage in copied and problem.primary]
+    diverged = [problem.data for problem in problems if problem.damage in copied and problem.primary]
     needed = [(data.database.resource, assumed.own_name(data.node)) for data in diverged]
     for remedy in rebuilds:
         if (remedy.rebuilds, remedy.node) not in needed:
             what = f"{remedy.rebuilds} on {remedy.node} is no longer a stopped instance that needs the primary's data."
-            yield Refusal(CHECK_FAILED, what, next_step="Run `corotui doctor` again.")
+            yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
 
 
-async def _power_states(names: Sequence[str], shells: Shells, assumed: Assumptions) -> list[PowerCell]:
-    """Return what the fence devices report about these nodes."""
-    askers = shells.for_nodes(assumed.pacemaker_names)
-    copy = next(iter((await on_nodes(askers, fetch_cib)).ok.values()), None)
-    if copy is None:
-        return []
-    devices = configured_devices(copy, assumed.pacemaker)
-    nodes = {name: name for name in names} | assumed.all_names
-    queries = [query_one_target(askers, nodes, devices, copy.config, name, _POWER_LIMIT) for name in names]
-    return [cell for cells in await gather_or_raise(queries) for cell in cells]
-
-
-async def _answered_pings(names: Sequence[str], situation: Situation, shells: Shells) -> dict[str, str]:
-    """Return an address of each of these nodes that answers one of the others."""
+async def _check_lives(
+    names: Sequence[str], situation: Situation, shells: Shells, assumed: Assumptions, sources: OtherSources
+) -> list[Liveness]:
+    views = situation.current.nodes
     expected = situation.current.expected
-    owners = {}
-    for node_id, links in situation.inputs.target_summary.addresses.items():
-        name = expected.names.get(node_id, "") if expected else ""
-        if name in names:
-            owners.update(dict.fromkeys(links.values(), name))
-    if not owners:
-        return {}
-    results = await on_nodes(shells.for_nodes(situation.inputs.names), lambda shell: _PING.run(shell, *owners))
-    answered = [address for result in results.ok.values() for address in result.text.split()]
-    return {owners[address]: address for address in answered if address in owners}
+    node_ids = {name: node_id for node_id, name in expected.names.items()} if expected else {}
+    links = situation.inputs.target_summary.addresses
+    addresses = {name: list(links.get(node_ids.get(name, 0), {}).values()) for name in names}
+    probes, devices, qnetd = await asyncio.gather(
+        probe_missing(addresses, shells, assumed.all_names, assumed.pacemaker, _POWER_LIMIT),
+        query_devices(shells, views),
+        query_qnetd_of(views, sources.query_qnetd),
+    )
+    survivors = Survivors(views, len(links), devices, qnetd)
+    return [liveness_of(name, node_ids.get(name), probes[name], survivors) for name in names]
 
 
-def signs_of_life(
-    names: Sequence[str], situation: Situation, shells: Shells, cells: Sequence[PowerCell], pings: Mapping[str, str]
-) -> dict[str, str]:
-    """Return a clause for each of these nodes that is seen running. Any one sign outweighs all others. Pure."""
-    signs = {}
-    for name in names:
-        if name in shells.ok or isinstance(shells.errors.get(name), AuthenticationError | HostKeyError):
-            signs[name] = "it answers over SSH"
-        elif name in pings:
-            signs[name] = f"{pings[name]} answers a ping"
-        for view in situation.current.nodes:
-            is_linked = any(link.peer == name and link.connected for link in view.links)
-            if view.is_responding and (name in view.members or is_linked):
-                signs[name] = f"corosync on {view.name} reaches it"
-        for cell in cells:
-            if cell.target == name and cell.state is PowerState.ON:
-                signs[name] = f"its fence device {cell.device} reports that its power is on"
-    return signs
+def _refuse_declaration(life: Liveness) -> Refusal:
+    if life.state is LifeState.UNREAD:
+        return Refusal(CHECK_FAILED, life.objection, next_step=_DIAGNOSE_AGAIN)
+    next_step = f"Power the node off or bring it back into the cluster. {_DIAGNOSE_AGAIN}"
+    return Refusal("node-alive", life.objection, next_step=next_step)
 
 
-def _declared_dead(names: Sequence[str], cells: Sequence[PowerCell]) -> StackRisk:
-    off = [name for name in names if any(cell.target == name and cell.state is PowerState.OFF for cell in cells)]
+def _declared_dead(lives: Sequence[Liveness]) -> StackRisk:
+    names = [life.node for life in lives]
+    off = [life.node for life in lives if life.state is LifeState.OFF]
     unverified = [name for name in names if name not in off]
     sentences = []
     if off:
         sentences.append(f"The fence device reports {format_list(off)} as off.")
     if unverified:
-        sentences.append(f"No fence device reports {format_list(unverified)} as off, so check that yourself.")
+        sentences.append(f"Power off {format_list(unverified)} first. No fence device has confirmed that.")
     sentences.append(STILL_RUNNING_RISK)
     advice = f"Make sure that nothing powers {format_list(names)} on while the network is broken."
     return StackRisk(DECLARED_DEAD, Severity.ERROR, " ".join(sentences), advice)

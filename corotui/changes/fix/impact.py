@@ -5,12 +5,11 @@ Remedies that start a daemon are planned as a rollout instead; see `fix_plan.ser
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.changes.fix.checks import check_remedies, nodes_of
+from corotui.changes.fix.checks import OtherSources, check_remedies, nodes_of
 from corotui.classes import dataclass
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -24,7 +23,6 @@ from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.takeovers import takeover_risks
 from corotui.errors import WorkError
-from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.holds import RepairHold
@@ -49,17 +47,14 @@ async def forecast_fix(
     situation: Situation,
     shells: Shells,
     evidence: Sequence[NodeEvidence],
-    read_history: Callable[[], Sequence[RingEvent]],
+    sources: OtherSources,
 ) -> FixForecast:
     """Predict and check remedies that change settings. Changes nothing."""
     impact, warnings = await predict_remedies(remedies, situation, shells, evidence)
     assumed = remedy_assumptions(remedies, situation, impact)
-    history: Sequence[RingEvent] = ()
-    if scenario_of(remedies).fenced:
-        history = await asyncio.to_thread(read_history)
-        if not situation.current.quorate:
-            impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
-    checks = await check_remedies(remedies, situation, shells, assumed, history)
+    if scenario_of(remedies).fenced and not situation.current.quorate:
+        impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
+    checks = await check_remedies(remedies, situation, shells, assumed, sources)
     impact = replace(impact, risks=(*impact.risks, *checks.risks), data=(*impact.data, *checks.data))
     return FixForecast(impact, warnings, assumed, checks.refusals)
 

@@ -15,6 +15,7 @@ from corotui.diagnosis.doctor.listeners import TcpListener
 from corotui.diagnosis.doctor.loaded_files import LoadedFiles
 from corotui.diagnosis.doctor.network_state import NetworkState
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
+from corotui.monitor.liveness import LifeProbes
 from corotui.monitor.model import NodeView
 from corotui.monitor.node_report import KnetCounters, NodeReport
 from corotui.monitor.qdevice import QdeviceReport
@@ -122,6 +123,8 @@ class NodeEvidence:
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
     stored: tuple[StoredData, ...] = ()
     """What the files of the node's databases show."""
+    life_probes: LifeProbes | None = None
+    """The attempts to reach this node in other ways, if the cluster waits for it."""
     daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The end of the last run of each stopped daemon, by unit. Empty if there was no problem to explain."""
     profile: Mapping[str, str] = field(default_factory=dict)

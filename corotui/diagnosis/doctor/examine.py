@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from corotui.classes import dataclass
@@ -19,6 +20,8 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes.data import problems_in
+from corotui.diagnosis.doctor.causes.dead_nodes import awaited_nodes, pacemaker_names
 from corotui.diagnosis.doctor.causes.packets import size_trials
 from corotui.diagnosis.doctor.causes.qnetd import device_to_examine
 from corotui.diagnosis.doctor.causes.quorum import is_settling
@@ -27,27 +30,28 @@ from corotui.diagnosis.doctor.diagnose import diagnose, needs_second_sample
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.explanations import subjects
 from corotui.diagnosis.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
+from corotui.diagnosis.doctor.life_probes import QnetdQuery, probe_missing, query_qnetd_of
 from corotui.diagnosis.doctor.pacemaker.gather import with_pacemaker_evidence
 from corotui.diagnosis.doctor.survey import survey
 from corotui.diagnosis.doctor.traffic import suspects_packet_loss
+from corotui.errors import CorotuiError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import RingEvent
 from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.monitor.qdevice import QdeviceReport
-from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.query import fetch_cib
-from corotui.stack.replication.stored import databases_of, query_stored
+from corotui.stack.replication.layout import query_layout
+from corotui.stack.replication.repair import DataDamage
+from corotui.stack.replication.stored import Database, databases_of, query_stored
 
 _SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
 _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
 _MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
 _MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
-
-QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
-"""A function that examines a qnetd host. Its arguments are the host and the cluster name."""
+_POWER_LIMIT = 4.0  # seconds for a fence device; the fix waits longer
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +149,9 @@ async def examine(
         nodes = await _with_stored_data(shells, context, nodes)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
+        nodes = await _with_life_probes(shells, context, await _with_layouts(shells, context), query_qnetd)
+        if nodes is not context.nodes:
+            context, findings = await evaluate(nodes)
         open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
         if open_cases:
             early(Examination(_summarize_pending(findings, context.nodes), context.nodes))
@@ -179,6 +186,51 @@ async def _with_stored_data(
     return tuple(
         replace(node, stored=tuple(data for data in stored if data.node == names.get(node.name))) for node in nodes
     )
+
+
+async def _with_layouts(shells: Shells, context: DiagnosisContext) -> tuple[NodeEvidence, ...]:
+    """Return the evidence with the layout of both directories of each copy. Without a copy, return the same nodes."""
+    wanted: set[tuple[Database, str]] = set()
+    for problem in problems_in(context):
+        if problem.damage is DataDamage.DIVERGED:
+            wanted.update((problem.data.database, name) for name in (problem.data.node, problem.primary))
+    if not wanted:
+        return context.nodes
+
+    async def completed(node: NodeEvidence) -> NodeEvidence:
+        stored = []
+        for data in node.stored:
+            layout = None
+            if (data.database, data.node) in wanted:
+                with suppress(CorotuiError):
+                    layout = await query_layout(shells.shell(node.name), data.database.user, data.database.data)
+            stored.append(replace(data, layout=layout))
+        return replace(node, stored=tuple(stored))
+
+    return tuple(await asyncio.gather(*map(completed, context.nodes)))
+
+
+async def _with_life_probes(
+    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...], query_qnetd: QnetdQuery | None
+) -> tuple[NodeEvidence, ...]:
+    """Return the evidence with the probes of the nodes that the cluster waits for. Without any, return `nodes`."""
+    missing = awaited_nodes(context)
+    if not missing:
+        return nodes
+    links = context.reference_summary.addresses
+    addresses = {name: list(links.get(context.node_ids.get(name, 0), {}).values()) for name in missing}
+    state = next((node.pacemaker for node in nodes if node.pacemaker), None)
+    names = pacemaker_names(context)
+    probes = await probe_missing(addresses, shells, names, state, _POWER_LIMIT)
+    qnetd = None
+    if query_qnetd is not None and not any(node.qnetd for node in nodes):
+        qnetd = await query_qnetd_of(context.ring.nodes, query_qnetd)
+    first = next(node for node in nodes if node.is_running)
+    completed = []
+    for node in nodes:
+        host = qnetd if node is first and qnetd is not None else node.qnetd
+        completed.append(replace(node, life_probes=probes.get(node.name), qnetd=host))
+    return tuple(completed)
 
 
 async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: QnetdQuery) -> list[NodeEvidence]:

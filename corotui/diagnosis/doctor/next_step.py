@@ -17,7 +17,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes import data
-from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL
+from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL, objections_to_declaring
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
@@ -50,6 +50,8 @@ class _Urgency(IntEnum):
     RECOVERY = auto()
     """The nodes should start together, so all of them are prepared first."""
     DEAD_NODE = auto()
+    SPLIT = auto()
+    """The missing nodes may be running. Other errors, such as a failed fencing, are then only its effects."""
     ERROR = auto()
     MISSING_NODES = auto()
     """The cluster waits for nodes that only physical work can bring back."""
@@ -68,12 +70,12 @@ class _Urgency(IntEnum):
 _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
 """The steps that are right whatever Pacemaker is doing."""
 _URGENCIES = {
-    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP), _Urgency.HARM),
+    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
     **dict.fromkeys((DataDamage.CRASHED, DataDamage.LOCKED, data.STOP_OUTDATED), _Urgency.RECOVERY),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
-    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING), _Urgency.COPY),
+    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
     **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
     WRITES_BLOCKED: _Urgency.WRITES,
@@ -91,7 +93,8 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     outage = " ".join((*_lacks(context, state), *_blockers(context, state, view)))
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
-    urgency = partial(_urgency, is_forced=any(finding.code == QUORUM_FORCED for finding in findings))
+    is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
+    urgency = partial(_urgency, is_forced=is_forced, may_be_split=bool(objections_to_declaring(context)))
     chosen = min(candidates, key=urgency, default=None)
     awaited = _progress(context, findings, state, view)
     if not awaited:
@@ -114,12 +117,14 @@ def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
     return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
 
 
-def _urgency(finding: Finding, *, is_forced: bool) -> _Urgency:
+def _urgency(finding: Finding, *, is_forced: bool, may_be_split: bool) -> _Urgency:
     if is_forced and finding.code.startswith(("qdevice-", "qnetd-")):
         return _Urgency.QUORUM_DEVICE
     changes = [remedy.pacemaker_change for remedy in finding.remedies]
     if PacemakerChange.CONFIRM_DEAD in changes:
         return _Urgency.DEAD_NODE
+    if may_be_split and _URGENCIES.get(finding.code) is _Urgency.MISSING_NODES:
+        return _Urgency.SPLIT
     if finding.code in _URGENCIES:
         return _URGENCIES[finding.code]
     if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:

@@ -308,7 +308,8 @@ def _evidence_text(evidence: Evidence) -> str:
 
 def _remedy(remedy: Remedy) -> str:
     where = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
-    text = " ".join(filter(None, (f"Fix: {remedy.title}{where}.", remedy.manual)))
+    consequence = f"{remedy.full_consequence.removesuffix('.')}." if remedy.full_consequence else ""
+    text = " ".join(filter(None, (f"Fix: {remedy.title}{where}.", consequence, remedy.manual)))
     return _element("p", text) + (_pre("\n".join(remedy.shown_commands)) if remedy.shown_commands else "")
 
 

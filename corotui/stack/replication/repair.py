@@ -1,19 +1,25 @@
 """Decides whether the data of a stopped PostgreSQL instance needs a repair, and writes the commands for it. Pure.
 
-corotui never runs these commands. None of them deletes data.
+corotui never runs these commands. They delete nothing but an unfinished copy.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command, quote
-from corotui.stack.replication.lineage import find_divergence
+from corotui.cluster.phrasing import format_list
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.comparison import Standing, compare_copies
+from corotui.stack.replication.layout import CONFIGURATION
 from corotui.stack.replication.stored import DataState, StoredData
 
 _RECOVERY_SECONDS = "3600"
+
+Promoted = Mapping[str, Sequence[str]]
+"""The nodes on which Pacemaker has promoted each resource."""
 
 
 class DataDamage(StrEnum):
@@ -27,6 +33,10 @@ class DataDamage(StrEnum):
     """A repair has left the instance without its data."""
     LOCKED = "data-locked"
     """The agent does not start this former primary, and no other primary runs."""
+    AHEAD = "data-ahead"
+    """The instance has newer data than the running primary."""
+    UNCOMPARED = "data-uncompared"
+    """The instance may have diverged, but the data of the promoted instance could not be read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +48,11 @@ class DataProblem:
     reason: str
     """A clause, such as "pgsqld on node1 has crashed as the primary"."""
     primary: str = ""
-    """The node of the running primary, if there is one."""
+    """The node of the primary with which the instance was compared. Only a promoted one is the source of a copy."""
     newer: str = ""
     """The node of a stopped instance that is on a later timeline, and so must start first."""
+    rival: str = ""
+    """The node of another locked or running primary, if the files do not show which of the two was the primary last."""
 
     @property
     def causes_fencing(self) -> bool:
@@ -55,57 +67,77 @@ def running_primary(stored: Sequence[StoredData], resource: str) -> StoredData |
     return primaries[0] if len(primaries) == 1 else None
 
 
-def data_problems(stored: Sequence[StoredData]) -> Iterator[DataProblem]:
+def promoted_nodes(state: Pacemaker | None) -> Promoted:
+    """Return where Pacemaker has promoted each resource. A lost node counts until it is fenced."""
+    return {resource.name: resource.promoted for resource in state.resources} if state else {}
+
+
+def data_problems(stored: Sequence[StoredData], promoted: Promoted) -> Iterator[DataProblem]:
     """Yield a problem for each stopped instance that needs a repair."""
     for data in stored:
         if data.state in (DataState.RUNNING, DataState.UNKNOWN):
             continue
-        primary = running_primary(stored, data.database.resource)
-        if data.state is DataState.MISSING:
-            reason = f"{data.database.resource} on {data.node} has no usable data in {data.database.data}"
-            yield DataProblem(data, DataDamage.MISSING, reason, primary.node if primary else "")
-            continue
-        problem = _alone(data, stored) if primary is None else _beside_primary(data, primary)
+        resource = data.database.resource
+        others = [other for other in stored if other.database.resource == resource and other is not data]
+        problem = _problem_of(data, others, [node for node in promoted.get(resource, ()) if node != data.node])
         if problem is not None:
             yield problem
 
 
-def _alone(data: StoredData, stored: Sequence[StoredData]) -> DataProblem | None:
+def _problem_of(data: StoredData, others: Sequence[StoredData], promoted: Sequence[str]) -> DataProblem | None:
+    subject = f"{data.database.resource} on {data.node}"
+    running = running_primary(others, data.database.resource)
+    # A primary that someone has started by hand may have any data, so it is never the source of a copy.
+    source = running.node if running is not None and list(promoted) == [running.node] else ""
+    is_held = data.node in data.database.held_nodes
+    if data.state is DataState.MISSING:
+        reason = f"{subject} has no usable data in {data.database.data}"
+        return DataProblem(data, DataDamage.MISSING, reason, source)
+    if running is not None:
+        comparison = compare_copies(data, running)
+        if comparison.standing is Standing.AHEAD:
+            return DataProblem(data, DataDamage.AHEAD, f"{subject} {comparison.reason}", running.node)
+        if comparison.standing is Standing.NEEDS_COPY and (source or is_held):
+            return DataProblem(data, DataDamage.DIVERGED, f"{subject} {comparison.reason}", source)
+        if comparison.standing is Standing.CAN_FOLLOW:
+            return _crashed_standby(data, running)
+    may_have_diverged = data.is_primary or data.is_locked or is_held
+    if promoted and may_have_diverged:
+        reason = f"{subject} could not be compared with the primary on {format_list(promoted, most=2)}"
+        return DataProblem(data, DataDamage.UNCOMPARED, reason, promoted[0])
+    return _alone(data, others)
+
+
+def _alone(data: StoredData, others: Sequence[StoredData]) -> DataProblem | None:
     subject = f"{data.database.resource} on {data.node}"
     if data.is_locked:
-        own = [other for other in stored if other.database.resource == data.database.resource]
-        newest = max(own, key=lambda other: other.lineage.timeline)
-        newer = newest.node if newest.lineage.timeline > data.lineage.timeline else ""
+        newer = rival = ""
+        for other in sorted(others, key=lambda other: other.lineage.timeline):
+            claims_role = other.is_locked or (other.state is DataState.RUNNING and other.is_primary)
+            if compare_copies(other, data).standing is Standing.AHEAD:
+                newer = other.node
+            elif claims_role and compare_copies(data, other).standing is not Standing.AHEAD:
+                rival = other.node  # with restart_on_promote, the agent `pgsql` keeps the timeline
         reason = f"{subject} was a primary, and has left {data.database.lock_file}"
-        return DataProblem(data, DataDamage.LOCKED, reason, newer=newer)
+        return DataProblem(data, DataDamage.LOCKED, reason, newer=newer, rival=rival)
     if data.database.is_paf and data.state is DataState.CRASHED:
         role = "the primary" if data.is_primary else "a standby"
         return DataProblem(data, DataDamage.CRASHED, f"{subject} has crashed as {role}")
     return None
 
 
-def _beside_primary(data: StoredData, primary: StoredData) -> DataProblem | None:
-    subject = f"{data.database.resource} on {data.node}"
-    has_crashed = data.state is DataState.CRASHED
-    if has_crashed and data.is_primary:  # its control file does not show how far it has written
-        reason = f"{subject} has crashed as the primary, and {primary.node} has taken over"
-        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
-    if data.is_locked:
-        reason = f"{subject} was a primary, and has left {data.database.lock_file}"
-        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
-    if divergence := find_divergence(data.lineage, primary.lineage):
-        reason = f"{subject} has diverged from {primary.node} ({divergence})"
-        return DataProblem(data, DataDamage.DIVERGED, reason, primary.node)
-    # PAF recovers a standby, but only if Pacemaker starts it again directly after the stop (pgsql_notify_pre_stop).
-    if has_crashed and data.database.is_paf and data.node in data.database.standby_nodes:
-        return DataProblem(data, DataDamage.CRASHED, f"{subject} has crashed as a standby", primary.node)
+def _crashed_standby(data: StoredData, primary: StoredData) -> DataProblem | None:
+    """PAF recovers a standby, but only if Pacemaker starts it again directly after the stop (pgsql_notify_pre_stop)."""
+    if data.state is DataState.CRASHED and data.database.is_paf and data.node in data.database.standby_nodes:
+        reason = f"{data.database.resource} on {data.node} has crashed as a standby"
+        return DataProblem(data, DataDamage.CRASHED, reason, primary.node)
     return None
 
 
-def fatal_starts(stored: Sequence[StoredData], nodes: Sequence[str]) -> list[DataProblem]:
+def fatal_starts(stored: Sequence[StoredData], promoted: Promoted, nodes: Sequence[str]) -> list[DataProblem]:
     """Return the problems that would get one of these nodes fenced if Pacemaker started on it."""
     fatal = []
-    for problem in data_problems(stored):
+    for problem in data_problems(stored, promoted):
         data = problem.data
         if data.node not in nodes or data.node in data.database.unprobed_nodes:
             continue
@@ -132,20 +164,29 @@ def describe_fatal_start(problem: DataProblem) -> str:
 
 def kept_directory(data: StoredData) -> str:
     """Return where the repair leaves the old data."""
-    return f"{data.database.data}{_kept_suffix(data)}"
+    return _spare_directory(data, f"old-{data.lineage.timeline}-{data.lineage.position:X}")
 
 
-def _kept_suffix(data: StoredData) -> str:
-    return f".old-{data.lineage.timeline}-{data.lineage.position:X}"
+def _is_mount_point(data: StoredData) -> bool:
+    return data.layout is not None and data.layout.is_mount_point
 
 
-def repair_command(problem: DataProblem) -> str:
+def _spare_directory(data: StoredData, name: str) -> str:
+    """Return a path on the data's own file system. Inside a mount point, it is hidden, so that `*` leaves it out."""
+    return f"{data.database.data}/.{name}" if _is_mount_point(data) else f"{data.database.data}.{name}"
+
+
+def unlock_command(data: StoredData) -> str:
+    return command("rm", data.database.lock_file)
+
+
+def recovery_command(data: StoredData) -> str:
     """Return one line for a root shell on the node. Each of its parts runs only if the previous one has succeeded."""
-    data = problem.data
-    if problem.damage is DataDamage.LOCKED:
-        return command("rm", data.database.lock_file)
-    parts = _recovery(data) if problem.damage is DataDamage.CRASHED else _copy(data, problem.primary)
-    return " && ".join(("cd /", *parts))
+    return " && ".join(("cd /", *_recovery(data)))
+
+
+def stop_command(data: StoredData) -> str:
+    return f"cd / && {_as_owner(data, 'pg_ctl', '-D', data.database.data, '-w', 'stop')}"
 
 
 def _as_owner(data: StoredData, program: str, *words: str) -> str:
@@ -165,8 +206,11 @@ def _recovery(data: StoredData) -> Iterator[str]:
     yield _as_owner(data, "pg_ctl", *place, "-w", "stop")
 
 
-def _copy(data: StoredData, primary: str) -> Iterator[str]:
-    """Move the contents, because the directory may be a mount point. The node keeps its own configuration files."""
+def copy_commands(data: StoredData, primary: str) -> tuple[str, ...]:
+    """Return the lines for a root shell on the node. They need a layout for which there is no `copy_obstacle`.
+
+    A line changes nothing unless the earlier ones have succeeded. After an interruption, all can be run again.
+    """
     database = data.database
     host, port, user = data.source
     login = ["-h", host or primary]
@@ -174,30 +218,44 @@ def _copy(data: StoredData, primary: str) -> Iterator[str]:
         login += ("-p", port)
     if user:
         login += ("-U", user)
-    old = f'"$d{_kept_suffix(data)}"'
-    yield f"d={quote(database.data)}"
-    yield f'! {_as_owner(data, "pg_ctl")} -D "$d" status'
-    yield f'install -d -m 700 -o {quote(database.user)} "$d.new"'
-    yield f'{_as_owner(data, "pg_basebackup", *login, "-c", "fast")} -D "$d.new"'
-    yield f"o={old}"
-    yield f'mkdir -m 700 "$o" && chown {quote(database.user)} "$o"'
-    yield 'mv "$d"/* "$o" && mv "$d.new"/* "$d" && cp -p "$o"/*.conf* "$d"'
-    yield 'rmdir --ignore-fail-on-non-empty "$d.new"'  # a hidden file stays there, and must not end the repair
+    own = quote(database.data)
+    new = quote(_spare_directory(data, "corotui-copy"))
+    old = quote(kept_directory(data))
+    backup = _as_owner(data, "pg_basebackup", *login, "-c", "fast")
+    lines = [
+        [f"rm -rf {new}", f"mkdir -m 700 {new}", f"chown --reference={own} {new}"],
+        ["cd /", f"{backup} -D {new}", f"cp -a {own}/{CONFIGURATION} {new}", f"touch {new}/complete"],
+        ["cd /", f"! {_as_owner(data, 'pg_ctl')} -D {own} status", f"rm {new}/complete"],
+    ]
+    if _is_mount_point(data):  # it cannot be renamed
+        lines[-1] += (f"mkdir -m 700 {old}", f"chown --reference={own} {old}")
+        lines[-1] += (f"mv {own}/* {old}", f"mv {new}/* {own}", f"rm -r {new}")
+    else:
+        lines[-1] += (f"mv -T {own} {old}", f"mv -T {new} {own}")
     if data.is_locked:
-        yield command("rm", database.lock_file)
+        lines[-1].append(unlock_command(data))
+    return tuple(" && ".join(parts) for parts in lines)
 
 
 def suspension_command(data: StoredData) -> str:
     """Return the line that lets commits continue without a standby. It saves the setting for `resumption_command`."""
-    saved = f"ALTER SYSTEM SET corotui.suspended = {_literal(data.synchronous_names)}"
-    # Before PostgreSQL 17, ALTER SYSTEM accepts only a name that the session knows.
-    return _psql(data, "SET corotui.suspended = 0", saved, "ALTER SYSTEM SET synchronous_standby_names = ''")
+    saved = {"corotui.suspended": data.synchronous_names}
+    if not data.is_synchronous_altered:
+        saved["corotui.from_file"] = "on"
+    statements: list[str] = []
+    for name, value in saved.items():
+        # Before PostgreSQL 17, ALTER SYSTEM accepts only a name that the session knows.
+        statements += (f"SET {name} = 0", f"ALTER SYSTEM SET {name} = {_literal(value)}")
+    return _psql(data, *statements, "ALTER SYSTEM SET synchronous_standby_names = ''")
 
 
 def resumption_command(data: StoredData) -> str:
     """Return the line that makes commits wait for a standby again."""
-    restored = f"ALTER SYSTEM SET synchronous_standby_names = {_literal(data.suspended_names)}"
-    return _psql(data, restored, "ALTER SYSTEM RESET corotui.suspended")
+    if data.is_synchronous_altered:
+        restored = [f"ALTER SYSTEM SET synchronous_standby_names = {_literal(data.suspended_names)}"]
+    else:  # a value in postgresql.auto.conf would override each later edit of postgresql.conf
+        restored = ["ALTER SYSTEM RESET synchronous_standby_names", "ALTER SYSTEM RESET corotui.from_file"]
+    return _psql(data, *restored, "ALTER SYSTEM RESET corotui.suspended")
 
 
 def _literal(text: str) -> str:

@@ -13,14 +13,16 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import lines_of, one_line
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, read_script, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.values import HOLD_PREFIX, is_true
+from corotui.stack.replication.layout import DataLayout
 from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position
 
 _SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
+_USUAL_UNITS = ("dbus", "dbus-broker", "rsyslog", "sbd", "syslog", "systemd-journald")
 _MAX_DATABASES = 8
 _MAX_VALUE = 1000  # characters
 _MIN_FREE = 16 << 10  # KiB; one WAL segment
@@ -85,8 +87,12 @@ class StoredData:
     synchronous_names: str = ""
     suspended_names: str = ""
     """The value of synchronous_standby_names before the doctor's command emptied it."""
+    is_synchronous_altered: bool = True
+    """True if ALTER SYSTEM has set synchronous_standby_names, or had set it before the suspension."""
     is_answered: bool = True
     """False if the query has failed. Otherwise an unknown state may just mean that the node has no instance."""
+    layout: DataLayout | None = None
+    """Read only before a copy. None if it was not read."""
 
 
 def databases_of(cib: Cib) -> tuple[Database, ...]:
@@ -134,21 +140,29 @@ async def query_stored(
 
     async def query(shell: Shell) -> list[StoredData]:
         sections = await _SCRIPT.run(shell, *words, purpose=Purpose.POLL)
-        found = []
-        for database in databases:
-            section = sections.get(f"data-{database.resource}", MISSING_SECTION)
-            data = parse_stored(database, names[shell.node], section.text if section.exit_code == 0 else "")
-            if section.is_complete and section.exit_code != 0 and data.node in database.held_nodes:
-                data = StoredData(database, data.node, DataState.MISSING)
-            if text_of(sections, "jobs").strip() and data.state is not DataState.RUNNING:
-                data = StoredData(database, data.node)
-            found.append(data)
-        return found
+        return [_read(database, names[shell.node], sections) for database in databases]
 
     answers = (await on_nodes(shells.for_nodes(names), query)).ok
     silent = [name for node, name in names.items() if node not in answers]
     unknown = [StoredData(database, name, is_answered=False) for name in silent for database in databases]
     return (*(data for found in answers.values() for data in found), *unknown)
+
+
+def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) -> StoredData:
+    section = sections.get(f"data-{database.resource}", MISSING_SECTION)
+    if not section.is_complete:
+        return StoredData(database, node, is_answered=False)
+    data = parse_stored(database, node, section.text if section.exit_code == 0 else "")
+    if data.state is not DataState.RUNNING and any(map(_may_repair, text_of(sections, "jobs").split())):
+        return StoredData(database, node)
+    if section.exit_code != 0 and node in database.held_nodes:
+        return StoredData(database, node, DataState.MISSING)
+    return data
+
+
+def _may_repair(unit: str) -> bool:
+    """True unless the unit is a target, or one of those that Pacemaker's own unit waits for."""
+    return unit.endswith(".service") and unit.removesuffix(".service") not in _USUAL_UNITS
 
 
 def parse_stored(database: Database, node: str, text: str) -> StoredData:
@@ -192,6 +206,7 @@ def parse_stored(database: Database, node: str, text: str) -> StoredData:
         source=(database.source_host or host, port or database.port, database.source_user or user),
         synchronous_names=value_of("synchronous"),
         suspended_names=value_of("suspended")[1:-1].replace("''", "'"),
+        is_synchronous_altered="from file" not in values if "suspended" in values else "altered" in values,
     )
 
 

@@ -17,6 +17,8 @@ for path in "$PWD" "$PWD/$wal"; do
     df -Pk "$path" | awk -v path="$path" "NR == 2 { print \"free: \" \$4 \" \" path }"
 done
 sed -n "s/^corotui\.suspended = /suspended: /p" postgresql.auto.conf
+! grep -q "^corotui\.from_file = " postgresql.auto.conf || echo "from file: yes"
+! grep -q "^synchronous_standby_names = " postgresql.auto.conf || echo "altered: yes"
 config=$(sed -n "s/.*config_file=\([^\"]*\)\".*/\1/p" postmaster.opts)
 echo "config: $config"
 "$1/postgres" -C primary_conninfo -D "$3" ${config:+-c "config_file=$config"} | tr " " "\n" |

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 import corotui
-from corotui.changes.fix.checks import signs_of_life
+from corotui.diagnosis.doctor.life_probes import probe_missing
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from corotui.monitor.model import LinkView, NodeView
+from corotui.monitor.liveness import LifeProbes, LifeState, Survivors, liveness_of
+from corotui.monitor.model import DeviceView, LinkView, NodeView
+from corotui.monitor.qdevice import QdeviceReport, QdeviceStatus
+from corotui.monitor.qnetd import QnetdClient, QnetdReport
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.matrix import PowerCell, PowerState
-from tests.support.fake_shell import FakeShell, always
+from tests.support import cibs
+from tests.support.fake_shell import FakeShell, Reply, always
 from tests.support.recorded_evidence import DANGEROUS_COMMANDS
 
 SILENT = NodeUnreachableError("no route to host", node="node2", stage="connect")
+ALONE = NodeView("node1", True, 0.0, running=True, members=("node1",), device=DeviceView())
+UNVOTED = replace(ALONE, device=DeviceView(alive=True))
+WITHHELD = QdeviceReport("node1", "arbiter", algorithm="ffsplit", status=QdeviceStatus(state="Connected"))
+DISCONNECTED = replace(WITHHELD, status=QdeviceStatus(state="Connect failed"))
+VOTING = replace(WITHHELD, status=QdeviceStatus(state="Connected", casts_vote=True))
 WITH_COMMANDS = {
     "diagnosis/doctor/causes/dead_nodes.py": "the fix itself",
     "monitor/resources.py": "printed with its risks for saved files and remote nodes",
@@ -29,31 +39,87 @@ WITH_COMMANDS = {
 }
 
 
-def is_alive(*, ssh=SILENT, members=("node1",), is_linked=False, power=(PowerState.FAILED,), pings=None) -> bool:
-    view = NodeView("node1", True, 0.0, running=True, members=members, links=(LinkView(0, "node2", is_linked),))
-    situation = SimpleNamespace(current=SimpleNamespace(nodes=[view]))
-    cells = [PowerCell("node1", "node2", "bmc", "fence_ipmilan", state) for state in power]
-    return "node2" in signs_of_life(["node2"], situation, Shells({"node2": ssh}), cells, pings or {})
+def state_of(view=ALONE, nodes=2, devices=(), qnetd=None, **probes) -> LifeState:
+    return liveness_of("node2", 2, LifeProbes(**probes), Survivors([view], nodes, devices, qnetd)).state
 
 
 @pytest.mark.parametrize(
     "sign",
     [
-        {"ssh": FakeShell(always(b""), "node2")},
-        {"ssh": AuthenticationError("denied", node="node2", stage="authenticate")},
-        {"members": ("node1", "node2")},
-        {"is_linked": True},
-        {"power": (PowerState.OFF, PowerState.ON)},
-        {"pings": {"node2": "192.0.2.2"}, "power": (PowerState.OFF,)},
+        {"answers_ssh": True},
+        {"refuses_ssh": True},
+        {"view": replace(ALONE, members=("node1", "node2"))},
+        {"view": replace(ALONE, links=(LinkView(0, "node2", True),))},
+        {"is_powered": {"pdu1": False, "pdu2": True}},
+        {"pinged_address": "192.0.2.2", "is_powered": {"bmc": False}},
+        {"qnetd": QnetdReport("arbiter", clients=(QnetdClient(2),)), "devices": [VOTING]},
+        {"devices": [WITHHELD]},
+        {"devices": [replace(WITHHELD, algorithm="lms")], "nodes": 3},
     ],
 )
 def test_any_sign_of_life_refuses(sign: dict) -> None:
-    assert is_alive(**sign)
+    assert state_of(**sign) is LifeState.ALIVE
 
 
-@pytest.mark.parametrize("power", [(), (PowerState.FAILED,), (PowerState.OFF,)])
-def test_silent_node_can_be_declared_dead(power) -> None:
-    assert not is_alive(power=power)
+@pytest.mark.parametrize(
+    "evidence",
+    [
+        {},
+        {"is_powered": {"bmc": None}},
+        {"is_powered": {"pdu1": False, "pdu2": None}},
+        {"view": UNVOTED, "devices": [WITHHELD], "nodes": 4},
+        {"view": UNVOTED, "devices": [DISCONNECTED], "qnetd": QnetdReport("arbiter", "no route to host")},
+        {"view": UNVOTED, "qnetd": QnetdReport("arbiter", clients=(QnetdClient(1),))},
+    ],
+)
+def test_silent_node_can_be_declared_dead_but_is_not_called_off(evidence: dict) -> None:
+    assert state_of(**evidence) is LifeState.SILENT
+
+
+def test_node_is_off_if_all_its_power_devices_say_so() -> None:
+    assert state_of(is_powered={"pdu1": False, "pdu2": False}, has_ping_failed=True) is LifeState.OFF
+
+
+@pytest.mark.parametrize(
+    "failure", [{"has_ping_failed": True}, {"view": UNVOTED}, {"qnetd": QnetdReport("arbiter", is_hung=True)}]
+)
+def test_failed_query_is_not_silence(failure: dict) -> None:
+    assert state_of(**failure) is LifeState.UNREAD
+
+
+@pytest.mark.parametrize(
+    ("ssh", "ping", "expected"),
+    [
+        (SILENT, Reply(), LifeProbes()),
+        (FakeShell(always(b""), "node2"), Reply(), LifeProbes(answers_ssh=True)),
+        (AuthenticationError("denied", node="node2", stage="authenticate"), Reply(), LifeProbes(answers_ssh=True)),
+        (
+            NodeUnreachableError("", node="node2", stage="connect", is_refused=True),
+            Reply(),
+            LifeProbes(refuses_ssh=True),
+        ),
+        (SILENT, Reply(b"192.0.2.2\n"), LifeProbes(pinged_address="192.0.2.2")),
+        (SILENT, Reply(exit_code=124), LifeProbes(has_ping_failed=True)),
+    ],
+)
+async def test_probes_record_each_kind_of_answer(ssh, ping, expected) -> None:
+    shells = Shells({"node1": FakeShell(lambda _: ping, "node1"), "node2": ssh})
+    assert await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0) == {"node2": expected}
+
+
+async def test_only_devices_that_switch_power_are_asked(monkeypatch) -> None:
+    agents = {"disk": "fence_sbd", "pdu1": "fence_apc", "pdu2": "fence_apc"}
+    devices = "".join(f'<primitive id="{name}" class="stonith" type="{agent}"/>' for name, agent in agents.items())
+    cib = cibs.cib("", devices=devices).encode()
+
+    async def answer(_shells, _nodes, asked, *_):
+        states = {"disk": PowerState.ON, "pdu1": PowerState.OFF, "pdu2": PowerState.FAILED}
+        return [PowerCell("node1", "node2", device.name, device.agent, states[device.name]) for device in asked]
+
+    monkeypatch.setattr("corotui.diagnosis.doctor.life_probes.query_one_target", answer)
+    shells = Shells({"node1": FakeShell(always(cib), "node1"), "node2": SILENT})
+    probes = await probe_missing({"node2": []}, shells, {}, Pacemaker(PacemakerStatus.KNOWN), 1.0)
+    assert probes["node2"].is_powered == {"pdu1": False, "pdu2": None}
 
 
 def test_only_reviewed_files_have_a_command_that_fences_promotes_or_forces_quorum() -> None:

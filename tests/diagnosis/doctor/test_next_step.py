@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import time
 from dataclasses import replace
 from types import SimpleNamespace
@@ -11,8 +12,11 @@ import pytest
 
 from corotui.changes.fix.impact import changes_settings, scenario_of
 from corotui.changes.fix.result import still_present
+from corotui.cli.diagnosis import print_diagnosis
+from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import ServiceChecks
+from corotui.diagnosis.doctor import report
 from corotui.diagnosis.doctor.causes.dead_nodes import quorum_commands
 from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.examine import examine
@@ -24,7 +28,7 @@ from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
-from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.resources import STILL_RUNNING_RISK, with_pacemaker
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import pause_command
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
@@ -107,6 +111,23 @@ async def test_crashed_former_primary_is_repaired_before_any_start(scene: Scene)
     assert (step.finding.code, step.remedy.node, step.is_automatic) == ("data-diverged", "node1", False)
     assert step.remedy.manual_commands
     assert not any(remedy.starts_daemon for remedy in scene.fixes)
+
+
+async def test_copy_has_no_commands_if_the_wal_directory_is_a_mount_point(scene: Scene) -> None:
+    scene.boot_without_daemons("node1", "crashed-primary")
+    scene.nodes["node1"].layout += "\nmount: /var/lib/pgsql/data/pg_wal"
+    step = await scene.guidance()
+    assert (step.finding.code, step.remedy.shown_commands) == ("data-diverged", ())
+    assert "/var/lib/pgsql/data/pg_wal" in step.remedy.manual
+
+
+async def test_hold_is_not_released_while_the_primary_cannot_be_read(scene: Scene) -> None:
+    scene.stop_instance("node1")
+    scene.hold()
+    scene.nodes["node1"].stored = OUTPUTS["stopped-primary"]
+    scene.nodes["node2"].stored = ""
+    assert (await scene.guidance()).finding.code == "data-uncompared"
+    assert not scenario_of(scene.fixes).removes_constraints
 
 
 @pytest.mark.parametrize(("score", "held"), [("1001", ["node1"]), ("1000", [])])
@@ -202,6 +223,32 @@ async def test_dead_majority_has_one_fix_with_the_history_of_the_replication(sce
     assert scenario_of(scene.fixes) == Scenario(fenced=("node2", "node3"), quorum=True)
     assert [line.split()[0] for line in step.alternative.commands] == ["stonith_admin"] * 2 + ["corosync-quorumtool"]
     assert "22 kB" in step.alternative.consequence
+
+
+async def test_node_that_answers_a_ping_is_not_offered_as_dead(scene: Scene) -> None:
+    lose_majority(scene)
+    scene.nodes["node1"].pinged = "10.77.3.2"
+    step = await scene.guidance()
+    assert (step.alternative, scene.fixes) == (None, [])
+    assert "10.77.3.2" in step.remedy.manual
+
+
+@pytest.mark.parametrize("is_verbose", [False, True])
+async def test_commands_of_the_dead_node_fix_need_the_verbose_flag(scene: Scene, is_verbose: bool, capsys) -> None:
+    lose_majority(scene)
+    step = await scene.guidance()
+    out = Output(json=False)
+    out.verbose = is_verbose
+    print_diagnosis([step.finding], 1.0, out)
+    printed = " ".join(capsys.readouterr().out.split())
+    assert ("stonith_admin" in printed) == is_verbose
+    assert STILL_RUNNING_RISK in printed
+
+
+async def test_page_of_a_report_has_the_risks_of_each_fix(scene: Scene) -> None:
+    lose_majority(scene)
+    step = await scene.guidance()
+    assert STILL_RUNNING_RISK in html.unescape(report._remedy(step.alternative))
 
 
 def with_device(scene: Scene, host: str, settings: str = "") -> None:

@@ -10,23 +10,29 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.data_loss import DataEffect
+from corotui.stack.replication.layout import copy_obstacle, parse_layout
 from corotui.stack.replication.lineage import Lineage, find_divergence
 from corotui.stack.replication.repair import (
     DataDamage,
+    copy_commands,
     data_problems,
     fatal_starts,
     kept_directory,
-    repair_command,
     resumption_command,
+    suspension_command,
+    unchecked_starts,
 )
-from corotui.stack.replication.stored import DataState, databases_of, parse_stored
+from corotui.stack.replication.stored import DataState, databases_of, parse_stored, query_stored
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 from tests.support import cibs
-from tests.support.stored_data import OUTPUTS, PAF, PGSQL, stored
+from tests.support.fake_shell import FakeShell, Reply, mark_of
+from tests.support.stored_data import OUTPUTS, PAF, PGSQL, PLAIN_LAYOUT, stored
 
 PRIMARY = stored("promoted", "node2")
+PROMOTED = {"db": ["node2"]}
 LOCK = "locked: yes"
 
 
@@ -87,9 +93,84 @@ def test_little_free_space_names_the_directory() -> None:
     ],
 )
 def test_problem_depends_on_the_state_and_on_the_primary(data, others, damage, is_fatal) -> None:
-    assert [problem.damage for problem in data_problems([data, *others])] == ([damage] if damage else [])
-    assert bool(fatal_starts([data, *others], ["node1"])) == is_fatal
-    assert not fatal_starts([data, *others], ["node2"])
+    promoted = PROMOTED if others else {}
+    assert [problem.damage for problem in data_problems([data, *others], promoted)] == ([damage] if damage else [])
+    assert bool(fatal_starts([data, *others], promoted, ["node1"])) == is_fatal
+    assert not fatal_starts([data, *others], promoted, ["node2"])
+
+
+@pytest.mark.parametrize("promoted", [{}, PROMOTED])
+@pytest.mark.parametrize("state", [DataState.CRASHED, DataState.STOPPED])
+def test_later_timeline_is_never_replaced(state, promoted) -> None:
+    newer = replace(PRIMARY, node="node1", state=state)
+    (problem,) = data_problems([newer, stored("running-primary", "node2")], promoted)
+    assert problem.damage is DataDamage.AHEAD
+
+
+@pytest.mark.parametrize("promoted", [{}, {"db": ["node3"]}, {"db": ["node2", "node3"]}])
+def test_primary_that_pacemaker_has_not_promoted_alone_is_no_source_of_a_copy(promoted) -> None:
+    (problem,) = data_problems([stored("crashed-primary"), PRIMARY], promoted)
+    assert problem.damage in (DataDamage.CRASHED, DataDamage.UNCOMPARED)
+
+
+def test_primary_outside_pacemaker_ends_neither_a_hold_nor_a_lock() -> None:
+    (held,) = data_problems([stored("stopped-primary", database=replace(PAF, held_nodes=("node1",))), PRIMARY], {})
+    assert (held.damage, held.primary) == (DataDamage.DIVERGED, "")
+    (locked,) = data_problems([stored("crashed-primary", "node1", PGSQL, LOCK), stored("running-primary", "node2")], {})
+    assert locked.rival == "node2"
+
+
+@pytest.mark.parametrize("primary", [[], [replace(PRIMARY, state=DataState.UNKNOWN, lineage=Lineage())]])
+@pytest.mark.parametrize(
+    "data",
+    [
+        stored("crashed-primary", database=PGSQL, more=LOCK),
+        stored("stopped-primary"),
+        stored("stopped-standby", database=replace(PAF, held_nodes=("node1",))),
+    ],
+)
+def test_unread_primary_is_not_the_same_as_none(data, primary) -> None:
+    assert [problem.damage for problem in data_problems([data, *primary], PROMOTED)] == [DataDamage.UNCOMPARED]
+
+
+@pytest.mark.parametrize(
+    ("code", "jobs", "is_stopped"),
+    [
+        (0, "", True),
+        (124, "", True),
+        (0, "time-sync.target", True),
+        (0, "dbus.service", True),
+        (0, "repair.service", False),
+    ],
+)
+async def test_crashed_database_passes_only_while_a_unit_may_repair_it(code, jobs, is_stopped) -> None:
+    def answer(request):
+        mark = mark_of(request.stdin)
+        text = f"{mark} begin jobs\n{jobs}\n{mark} end jobs 0\n"
+        return Reply(f"{text}{mark} begin data-db\n{OUTPUTS['crashed-primary']}\n{mark} end data-db {code}\n".encode())
+
+    found = await query_stored(Shells({"node1": FakeShell(answer, "node1")}), [PAF], {"node1": "node1"})
+    assert bool(fatal_starts(found, {}, ["node1"]) or unchecked_starts(found, ["node1"])) == is_stopped
+
+
+@pytest.mark.parametrize(
+    ("own", "source", "is_plain"),
+    [
+        ("", "", True),
+        ("entry: recovery.conf.pcmk", "link: /srv/data/pg_wal\nmount: /srv/data", True),
+        ("path: /srv/data\nmount: /srv/data", "", True),
+        ("path: /srv/data\nmount: /srv/data/pg_wal", "", False),
+        ("link: /srv/data/pg_wal", "", False),
+        ("entry: conf.d", "", False),
+        ("", "entry: server.key", False),
+        ("", "tablespace: 16384", False),
+        ("free: 22716", "", False),
+        ("", "size: ", False),
+    ],
+)
+def test_copy_is_printed_only_for_a_plain_layout_with_enough_space(own, source, is_plain) -> None:
+    layouts = [parse_layout(f"{PLAIN_LAYOUT}\n{more}") for more in (own, source)]
+    assert (copy_obstacle("node1", layouts[0], "node2", layouts[1]) is None) == is_plain
 
 
 @pytest.mark.parametrize(
@@ -108,7 +189,7 @@ def test_divergence_compares_the_fork_points(standby: Lineage, has_diverged: boo
 
 
 def run_copy(folder: Path, backup: str, status: int = 3, lock: Path | None = None) -> tuple[Path, Path]:
-    """Run the printed line with stand-ins for PostgreSQL's programs, in a directory whose name needs quoting."""
+    """Run the printed lines with stand-ins for PostgreSQL's programs, in a directory whose name needs quoting."""
     programs = folder / "bin"
     programs.mkdir()
     scripts = {
@@ -127,9 +208,9 @@ def run_copy(folder: Path, backup: str, status: int = 3, lock: Path | None = Non
     crashed = stored("crashed-primary", database=database)
     if lock is not None:
         crashed = replace(crashed, database=replace(database, lock_file=str(lock)), is_locked=True)
-    (problem,) = data_problems([crashed, PRIMARY])
-    subprocess.run(["sh", "-c", repair_command(problem)], env={"PATH": f"{programs}:/usr/bin:/bin"}, check=False)
-    return directory, Path(kept_directory(problem.data))
+    for line in copy_commands(crashed, "node2"):  # a paste continues after an error
+        subprocess.run(["sh", "-c", line], env={"PATH": f"{programs}:/usr/bin:/bin"}, check=False)
+    return directory, Path(kept_directory(crashed))
 
 
 def test_copy_keeps_the_old_data_and_the_own_configuration(tmp_path: Path) -> None:
@@ -141,12 +222,12 @@ def test_copy_keeps_the_old_data_and_the_own_configuration(tmp_path: Path) -> No
     ]
 
 
-@pytest.mark.parametrize(("name", "is_left"), [("other", False), (".hidden", True)])
-def test_copy_removes_the_lock_and_its_empty_directory(tmp_path: Path, name: str, is_left: bool) -> None:
+@pytest.mark.parametrize("name", ["other", ".hidden"])
+def test_copy_removes_the_lock_and_leaves_no_directory(tmp_path: Path, name: str) -> None:
     lock = tmp_path / "PGSQL.lock"
     lock.touch()
-    data, _ = run_copy(tmp_path, f'touch "$to/table" "$to/{name}"', lock=lock)
-    assert (lock.exists(), Path(f"{data}.new").exists()) == (False, is_left)
+    data, kept = run_copy(tmp_path, f'touch "$to/table" "$to/{name}"', lock=lock)
+    assert {*tmp_path.iterdir()} == {data, kept, tmp_path / "bin"}
 
 
 @pytest.mark.parametrize(("backup", "status"), [('printf part >"$to/table"; exit 1', 3), ("true", 0)])
@@ -160,6 +241,14 @@ def test_saved_setting_is_restored_as_a_literal() -> None:
     line = resumption_command(PRIMARY).replace("runuser", "printf '%s\\n'")
     words = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=True).stdout.splitlines()
     assert "ALTER SYSTEM SET synchronous_standby_names = 'FIRST 1 (\"a''b\")'" in words
+
+
+@pytest.mark.parametrize(("more", "is_reset"), [("", True), ("altered: yes", False)])
+def test_setting_from_postgresql_conf_is_marked_and_later_reset(more, is_reset) -> None:
+    before = parse_stored(PAF, "node2", f"{OUTPUTS['running-primary']}\n{more}".replace("suspended:", "other:"))
+    assert ("corotui.from_file" in suspension_command(before)) == is_reset
+    suspended = stored("promoted", more="from file: yes" if is_reset else "")
+    assert ("RESET synchronous_standby_names" in resumption_command(suspended)) == is_reset
 
 
 def paf_cib(*scores: int):
@@ -197,4 +286,10 @@ def test_takeover_without_the_others_is_never_called_safe(scores, seen, effect) 
 def test_only_the_locked_instance_with_the_latest_timeline_may_be_unlocked() -> None:
     old = stored("stopped-primary", "node1", PGSQL, "\nlocked: yes")
     new = replace(old, node="node2", lineage=replace(old.lineage, timeline=old.lineage.timeline + 1))
-    assert [(item.data.node, item.newer) for item in data_problems([old, new])] == [("node1", "node2"), ("node2", "")]
+    found = [(item.data.node, item.newer, item.rival) for item in data_problems([old, new], {})]
+    assert found == [("node1", "node2", ""), ("node2", "", "")]
+
+
+def test_neither_of_two_locked_instances_on_one_timeline_is_called_the_newer() -> None:
+    one = stored("crashed-primary", "node1", PGSQL, LOCK)
+    assert [item.rival for item in data_problems([one, replace(one, node="node2")], {})] == ["node2", "node1"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from tests.support.simulation.cib import Action, SimulatedCib
+from tests.support.simulation.data import CRASHED, RUNNING, STOPPED, SimulatedData
 from tests.support.simulation.node import PROMOTED, STARTED, SimulatedNode
 
 MONITOR_CODES = {STARTED: 0, None: 7, PROMOTED: 8}
@@ -40,8 +41,13 @@ def run_agent(action: Action, nodes: dict[str, SimulatedNode], cib: SimulatedCib
     """Finish an operation, and return its exit code."""
     node = nodes[action.node]
     resource = action.resource
+    data = node.data if action.agent_type == "pgsqlms" else None
     code = 0
     if fails:
+        code = _ERROR
+    elif data is not None and data.state == CRASHED:  # PAF can neither start nor stop it (pgsql_stop, 2.3)
+        return _ERROR
+    elif data is not None and action.task == "promote" and _loses_election(node, nodes, cib):
         code = _ERROR
     elif action.task == "monitor":
         code = MONITOR_CODES[node.roles.get(resource)]
@@ -57,11 +63,32 @@ def run_agent(action: Action, nodes: dict[str, SimulatedNode], cib: SimulatedCib
         node.roles[resource] = PROMOTED if action.task == "promote" else STARTED
     if action.task != "monitor" and not fails:
         node.leaving.discard(resource)
+        if data is not None and code == 0:
+            _change_data(data, action.task)
     if action.agent_type == "pgsqlms":
         _set_paf_scores(action, code, nodes, cib)
     elif action.agent_type == "Stateful" and not fails and not action.interval:
         _set_stateful_score(action, node, cib)
     return code
+
+
+def _loses_election(node: SimulatedNode, nodes: dict[str, SimulatedNode], cib: SimulatedCib) -> bool:
+    """PAF refuses a promotion if a running standby has a later timeline or position, and gives that one its score."""
+    standbys = [other for other in nodes.values() if other.site == node.site and other.roles.get("db") == STARTED]
+    best = max((node, *standbys), key=lambda other: (other.data.timeline, other.data.position))
+    if best is not node:
+        cib.nodes[best.name].permanent["master-db"] = "1000"
+    return best is not node
+
+
+def _change_data(data: SimulatedData, task: str) -> None:
+    if task == "stop":
+        data.state = STOPPED if data.state == RUNNING else data.state
+    elif task == "promote":
+        data.promote()
+    else:  # PAF starts every instance as a standby
+        data.state = RUNNING
+        data.is_primary = False
 
 
 def _set_paf_scores(action: Action, code: int, nodes: dict[str, SimulatedNode], cib: SimulatedCib) -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import pickle
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
@@ -10,6 +12,7 @@ from tests.support.simulation import corosync
 from tests.support.simulation.cib import SimulatedCib
 from tests.support.simulation.clock import Clock
 from tests.support.simulation.controller import WATCHDOG_SECONDS, Controller
+from tests.support.simulation.data import CRASHED, RUNNING, SimulatedData
 from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, STARTED, SimulatedNode
 
 BOOT_SECONDS = 15.0
@@ -17,6 +20,7 @@ INTERRUPTION = "interruption"
 RESET = "reset"
 QUORUM_LOSS = "quorum loss"
 SECOND_PRIMARY = "second primary"
+SECOND_QUORUM = "second quorum"
 HANGING_WRITES = "hanging writes"
 DATA_LOSS = "data loss"
 UNREADY_HOST = "unready host"
@@ -39,7 +43,13 @@ class SimulatedCluster:
         self.clock = Clock(self.watch_services)
         self.nodes = {node.name: node for node in nodes}
         self.pacemaker = Controller(self, cib, version)
+        self.controllers = [self.pacemaker]
+        """The controller of each site."""
         self.cib = cib
+        self.newest_data: SimulatedData | None = None
+        """The writes that the latest primary has acknowledged."""
+        self._written_at = 0
+        self._has_two_quorums = False
         self.services: dict[str, dict[str, str]] = {}
         """The role that each resource of a service needs, all on one node."""
         self.has_sbd = False
@@ -108,11 +118,52 @@ class SimulatedCluster:
                 self.harms.append((self.clock.now, Harm(INTERRUPTION, service)))
                 self.log(f"{service} is DOWN")
             self._watch_data(service, hosts)
+        self._write()
         has_two = sum(PROMOTED in node.roles.values() for node in self.nodes.values()) > 1
         if has_two and not self.has_two_primaries:
             self.harms.append((self.clock.now, Harm(SECOND_PRIMARY, "")))
             self.log("there are TWO PRIMARIES")
         self.has_two_primaries = has_two
+
+    def _write(self) -> None:
+        """Let clients write once a second, and let each standby follow that can."""
+        now = int(self.clock.now)
+        for node in self.nodes.values():
+            if node.data is None or node.roles.get("db") != PROMOTED or node.data.state != RUNNING:
+                continue
+            if self.newest_data is not None and not node.data.contains(self.newest_data):
+                self.lose_data(f"{node.name} is the primary without the newest data")
+            standbys = self.standbys_of(node)
+            node.data.position += 0x100 * (now - self._written_at)
+            self.newest_data = copy.deepcopy(node.data)
+            for standby in standbys:
+                standby.data.take_writes_of(node.data)
+        self._written_at = now
+
+    def standbys_of(self, primary: SimulatedNode, resource: str = "db") -> list[SimulatedNode]:
+        """Return the nodes that stream from a primary."""
+        standbys = []
+        for node in self.nodes.values():
+            if node.roles.get(resource) != STARTED or not node.replicates or node.site != primary.site:
+                continue
+            if node.data is None or primary.data.contains(node.data):
+                standbys.append(node)
+        return standbys
+
+    def lose_data(self, reason: str) -> None:
+        if not self.has_two_primaries:
+            self.data_harms.append((self.clock.now, Harm(DATA_LOSS, "db")))
+            self.log(f"DATA IS LOST: {reason}")
+
+    def cut_off(self, names: Collection[str]) -> None:
+        """Move nodes to a second site, where their Pacemakers continue with their own copy of the CIB."""
+        for name in names:
+            self.lose_contact(self.nodes[name])
+            self.nodes[name].site = 1
+        self.controllers.append(self.pacemaker.fork())
+
+    def controller_of(self, node: SimulatedNode) -> Controller:
+        return self.controllers[node.site]
 
     def _watch_data(self, service: str, hosts: list[str]) -> None:
         now = self.clock.now
@@ -143,6 +194,8 @@ class SimulatedCluster:
         self.kill_corosync(node)
         node.is_on = node.is_shutting_down = False
         node.boots += 1
+        if node.data is not None and node.data.state == RUNNING:
+            node.data.state = CRASHED
         node.roles.clear()
         node.leaving.clear()
         node.timers.clear()
@@ -171,6 +224,7 @@ class SimulatedCluster:
             self.load_files(node)
             node.members = (node.name,)
             node.has_seen_all = node.had_quorum = False
+            node.extra_votes = node.lowered_expected = 0
         else:
             self.start_unit(node, COROSYNC)
             if COROSYNC not in node.units:
@@ -180,8 +234,8 @@ class SimulatedCluster:
         node.units[unit] = self.clock.now
         self.clock.later(1.0, self.form_membership)
         if unit == PACEMAKER:
-            node.stored_cib = self.cib.xml(with_status=False)
-            self.pacemaker.started(node)
+            node.stored_cib = self.controller_of(node).cib.xml(with_status=False)
+            self.controller_of(node).started(node)
         return True
 
     @staticmethod
@@ -193,7 +247,7 @@ class SimulatedCluster:
         if node.units.pop(unit, None) is None:
             return
         if unit == PACEMAKER:
-            node.stored_cib = self.cib.xml(with_status=False)
+            node.stored_cib = self.controller_of(node).cib.xml(with_status=False)
             return
         if unit == COROSYNC:
             node.members = ()
@@ -218,7 +272,8 @@ class SimulatedCluster:
     def _detect_loss(self, name: str) -> None:
         self.undetected.discard(name)
         self.form_membership()
-        self.pacemaker.abort()
+        for controller in self.controllers:
+            controller.abort()
 
     def form_membership(self) -> None:
         if self.undetected:
@@ -240,7 +295,13 @@ class SimulatedCluster:
         if was_quorate and not self._is_quorate:
             self.harms.append((self.clock.now, Harm(QUORUM_LOSS, "")))
             self.log("quorum is LOST")
-        self.pacemaker.see_membership()
+        has_two = len({node.members for node in nodes if node.is_quorate}) > 1
+        if has_two and not self._has_two_quorums and len(self.controllers) > 1:
+            self.harms.append((self.clock.now, Harm(SECOND_QUORUM, "")))
+            self.log("TWO PARTITIONS have quorum")
+        self._has_two_quorums = has_two
+        for controller in self.controllers:
+            controller.see_membership()
 
     def _count_votes(self, node: SimulatedNode) -> None:
         node.has_seen_all |= set(node.members) >= set(corosync.settings_of(node.loaded_conf).names)

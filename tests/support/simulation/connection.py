@@ -115,6 +115,8 @@ class SimulatedShell(FakeShell):
         await self.raise_if_lost()
         name, *arguments = words_of(request.command, request.stdin)
         query = getattr(Queries(self._cluster, self._machine, request.stdin), name.replace("-", "_"), None)
+        if query is not None and self._workstation.breaks_query(self._machine.name, name):
+            return self._timed_out(query(*arguments), request)
         if name == "change-state":  # no point, because the locks read the record again
             return self._answer(query(), request, fails=False)
         if name == "stored-data":  # no point, because a query of Pacemaker directly follows it
@@ -144,6 +146,12 @@ class SimulatedShell(FakeShell):
         if fails:  # the query of a stopped daemon has failed already, and cannot time out
             answer |= {name: (124, "") for name in _DAEMON_SECTIONS if isinstance(answer.get(name), str)}
         return _framed(answer, mark_of(request.stdin))
+
+    @staticmethod
+    def _timed_out(answer: Sections | Reply, request: Request) -> Reply:
+        if isinstance(answer, Reply):
+            return Reply(exit_code=124)
+        return _framed(dict.fromkeys(answer, (124, "")), mark_of(request.stdin))
 
     async def _execute(self, request: Request, name: str, arguments: list[str]) -> Reply:
         machine = self._machine
@@ -197,6 +205,12 @@ class SimulatedConnections:
     def __init__(self, workstation: Workstation, *_: object, **__: object) -> None:
         self._workstation = workstation
         self._shells: dict[str, SimulatedShell] = {}
+
+    async def __aenter__(self) -> SimulatedConnections:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     async def shell(self, name: str) -> SimulatedShell:
         machine = self._workstation.cluster.nodes[name]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -28,11 +29,12 @@ class Fencing:
 
 
 class Controller:
-    """Only the largest partition has a controller. Every other Pacemaker reports that it has no DC."""
+    """At each site, only the largest partition has a controller. Every other Pacemaker reports that it has no DC."""
 
     def __init__(self, cluster: SimulatedCluster, cib: SimulatedCib, version: str) -> None:
         self.cib = cib
         self.version = version
+        self.site = 0
         self.faults: list[AgentFault] = []
         self.fencings: list[Fencing] = []
         self.keeps_pending_monitors = False
@@ -49,6 +51,13 @@ class Controller:
         self._monitors: dict[tuple[str, str, int], float] = {}
         self._joined: dict[str, float] = {}  # the start time of the Pacemaker that has joined
         self._stopping: set[str] = set()
+
+    def fork(self) -> Controller:
+        """Return the controller of a second site. It repeats the actions that are running."""
+        other = copy.deepcopy(self, {id(self._cluster): self._cluster, id(self._clock): self._clock})
+        other.site = 1
+        other._running.clear()
+        return other
 
     @property
     def is_idle(self) -> bool:
@@ -85,7 +94,7 @@ class Controller:
         cib = self.cib
         before = cib.xml()
         nodes = self._cluster.nodes
-        running = [node for node in nodes.values() if PACEMAKER in node.units]
+        running = [node for node in nodes.values() if PACEMAKER in node.units and node.site == self.site]
         leader = max(running, key=lambda node: (node.is_quorate, len(node.members)), default=None)
         members = leader.members if leader else ()
         for name in members:
@@ -251,13 +260,20 @@ class Controller:
         if self._cluster.has_sbd:
             self._cluster.reset(node, "its watchdog")
             self._clock.later(2 * WATCHDOG_SECONDS, self._confirm_fencing, fencing, action)
-        elif self.cib.devices():
+        elif self.cib.devices() and node.site == self.site and not node.has_silent_bmc:
             self._clock.later(1.0, self._switch_power, node)
             self._clock.later(_FENCING_SECONDS, self._confirm_fencing, fencing, action)
         else:
             fencing.state = "failed"
+            fencing.at = self._clock.unix_time
             self._running.pop(action, None)
         return fencing
+
+    def confirm(self, node: SimulatedNode) -> None:
+        """Believe the operator that a node is off."""
+        fencing = Fencing(node.name)
+        self.fencings.append(fencing)
+        self._confirm_fencing(fencing, None)
 
     def _switch_power(self, node: SimulatedNode) -> None:
         if not self.has_false_device:

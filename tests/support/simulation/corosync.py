@@ -35,10 +35,6 @@ class Settings:
     def has_tie_breaker(self) -> bool:
         return self.cmap.get("quorum.auto_tie_breaker") == "1"
 
-    @property
-    def needed(self) -> int:
-        return 1 if self.is_two_node else self.expected // 2 + 1
-
 
 @cache
 def settings_of(conf: bytes) -> Settings:
@@ -56,7 +52,7 @@ def is_linked(node: SimulatedNode, peer: SimulatedNode, link: int) -> bool:
         settings = settings_of(one.loaded_conf)
         if other.name not in settings.names or link not in settings.links:
             return False
-    return node.loaded_key == peer.loaded_key
+    return node.site == peer.site and node.loaded_key == peer.loaded_key
 
 
 def partitions(nodes: list[SimulatedNode]) -> list[list[SimulatedNode]]:
@@ -87,11 +83,28 @@ def device_votes(node: SimulatedNode, nodes: list[SimulatedNode]) -> int:
     return settings_of(node.loaded_conf).device_votes
 
 
+def total_votes(node: SimulatedNode, nodes: list[SimulatedNode]) -> int:
+    extra = sum(other.extra_votes for other in nodes if other.name in node.members)
+    return len(node.members) + extra + device_votes(node, nodes)
+
+
+def expected_votes(node: SimulatedNode) -> int:
+    """corosync keeps expecting the votes of a quorum device (votequorum.c, 3.1)."""
+    settings = settings_of(node.loaded_conf)
+    if node.lowered_expected and not settings.device_votes:
+        return max(node.lowered_expected, len(node.members))
+    return settings.expected
+
+
+def needed_votes(node: SimulatedNode) -> int:
+    return 1 if settings_of(node.loaded_conf).is_two_node else expected_votes(node) // 2 + 1
+
+
 def has_quorum(node: SimulatedNode, nodes: list[SimulatedNode]) -> bool:
     settings = settings_of(node.loaded_conf)
-    votes = len(node.members) + device_votes(node, nodes)
+    votes = total_votes(node, nodes)
     if settings.is_two_node and not node.has_seen_all:
         return False
     if settings.has_tie_breaker and 2 * votes == settings.expected:
         return settings.names[0] in node.members
-    return votes >= settings.needed
+    return votes >= needed_votes(node)

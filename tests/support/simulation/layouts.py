@@ -20,6 +20,7 @@ from tests.support.rollout.plan_builder import with_device
 from tests.support.simulation.cib import SimulatedCib
 from tests.support.simulation.cluster import UNREADY_FILE, SimulatedCluster
 from tests.support.simulation.corosync import DEVICE_KEY
+from tests.support.simulation.data import SimulatedData
 from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, STARTED, SimulatedNode
 from tests.support.simulation.programs import run_on_member
 from tests.support.simulation.queries import addresses, bmc_address
@@ -57,6 +58,8 @@ class Layout:
     starts_at_boot: bool = True
     keeps_pending_monitors: bool = False
     has_readiness_command: bool = False
+    has_data: bool = False
+    """True if the files of the database are simulated."""
 
     @property
     def is_replicated(self) -> bool:
@@ -64,7 +67,7 @@ class Layout:
 
     @property
     def names(self) -> tuple[str, ...]:
-        return cibs.NODES[: self.size]
+        return tuple(f"node{number}" for number in range(1, self.size + 1))
 
     @property
     def spare(self) -> str:
@@ -151,6 +154,7 @@ def _machine(layout: Layout, name: str, number: int) -> SimulatedNode:
         node.write("/etc/corosync/qnetd/nssdb/qnetd-cacert.crt", b"certificate")
     if name not in layout.names:
         return node
+    node.data = SimulatedData() if layout.has_data else None
     node.write(CONF_PATH, _conf(layout))
     node.write(AUTHKEY_PATH, bytes(range(256)), 0o400)
     if layout.has_devices:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
+from tests.support.simulation.data import SimulatedData
 from tests.support.simulation.sandbox import Files
 
 COROSYNC = "corosync"
@@ -22,6 +23,9 @@ class SimulatedNode:
     is_on: bool = True
     is_broken: bool = False
     """True if the machine does not boot until it is repaired."""
+    has_silent_bmc: bool = False
+    site: int = 0
+    """Only machines of the same site reach each other, but all reach qnetd. The operator is at site 0."""
     is_shutting_down: bool = False
     boots: int = 0
     """Counts each loss of power, which ends all connections and processes."""
@@ -39,14 +43,20 @@ class SimulatedNode:
     has_seen_all: bool = False
     is_quorate: bool = False
     had_quorum: bool = False
+    extra_votes: int = 0
+    """What `corosync-quorumtool -v` has added, until corosync ends."""
+    lowered_expected: int = 0
+    """The value of `corosync-quorumtool -e`, until corosync ends."""
     blocked_ports: frozenset[int] = frozenset()
     records: dict[str, str] = field(default_factory=dict)
     """The files in which corotui records unfinished changes, by name."""
     stored_cib: str = ""
-    stored_data: str = ""
+    data: SimulatedData | None = None
+    """The files of its database, if the layout simulates them."""
+    stored_data: str | tuple[int, str] = ""
+    """Otherwise, the reply about those files, or "" if there are none."""
     hides_data: bool = False
-    """True if the query of `stored_data` fails."""
-    """What the files of its database show, or "" if they cannot be read."""
+    """True if the query of the files fails."""
     replicates: bool = True
     command_ends_at: float | None = None
     """When the command of `reboot --run` ends, or None if it has not been started."""

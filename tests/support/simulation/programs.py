@@ -48,7 +48,7 @@ class Job:
     def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, calls: Sequence, stdin: str = "") -> None:
         self.code: int | None = None
         self._cluster = cluster
-        self._pacemaker = cluster.pacemaker
+        self._pacemaker = cluster.controller_of(node)
         self._node = node
         self._boots = node.boots
         self._calls = list(calls)
@@ -130,6 +130,21 @@ class Job:
         self._cluster.form_membership()
         return 0
 
+    def _corosync_quorumtool(self, option: str, value: str) -> Step:
+        if option == "-v":
+            self._node.extra_votes = int(value) - 1
+        else:
+            for name in self._node.members:
+                self._cluster.nodes[name].lowered_expected = int(value)
+        self._cluster.form_membership()
+        return 0
+
+    def _corosync_cmapctl(self, *words: str) -> Step:
+        assert words[:2] == ("-s", "quorum.cancel_wait_for_all"), words
+        self._node.has_seen_all = True
+        self._cluster.form_membership()
+        return 0
+
     def _nft(self) -> Step:
         node = self._node
         table = node.read("/run/nft-table") or b""
@@ -180,6 +195,8 @@ class Job:
         options = _options(words)
         if "--wait" in options:
             return 0 if self._pacemaker.is_idle else partial(self._crm_resource, *words)
+        if "--meta" in options:
+            return self._edit_configuration("crm_resource", *words)
         assert "--cleanup" in options or "--refresh" in options, words
         resources = {options["--resource"]} if "--resource" in options else None
         self._pacemaker.clean_up(resources, options.get("--node", ""), only_failed="--cleanup" in options)
@@ -193,7 +210,11 @@ class Job:
         return 0
 
     def _stonith_admin(self, *words: str) -> Step:
-        return self._await_fencing(self._pacemaker.fence(self._cluster.nodes[_options(words)["--reboot"]]))
+        options = _options(words)
+        if "--confirm" in options:
+            self._pacemaker.confirm(self._cluster.nodes[options["--confirm"]])
+            return 0
+        return self._await_fencing(self._pacemaker.fence(self._cluster.nodes[options["--reboot"]]))
 
     def _await_fencing(self, fencing: Fencing) -> Step:
         if fencing.state == "pending":

@@ -15,8 +15,9 @@ from tests.support.simulation.agents import MONITOR_CODES
 from tests.support.simulation.clock import EPOCH
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.controller import WATCHDOG_SECONDS
-from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, STARTED, SimulatedNode
+from tests.support.simulation.node import COROSYNC, PACEMAKER, PROMOTED, QDEVICE, SimulatedNode
 from tests.support.simulation.programs import NOT_CONNECTED
+from tests.support.stored_data import PLAIN_LAYOUT
 
 Sections = dict[str, str | tuple[int, str]]
 """The text of each section of a framed script, with the exit code unless that is 0."""
@@ -29,6 +30,7 @@ _DEVICE = {
     name: text for name, (_, text) in json.loads((_FIXTURES / "qdevice/healthy.json").read_text())["node1"].items()
 }
 _POSTGRESQL = json.loads((_FIXTURES / "replication/postgresql.json").read_text())["healthy"]
+_MAC_ADDRESS = re.compile(r"\b((?!00:00|ff:ff)(?:[0-9a-f]{2}:){5})[0-9a-f]{2}\b")
 _NOT_RUNNING = (1, "corosync is not running as root, so the tool was skipped (CS_ERR_LIBRARY)")
 _FEATURES = "Pacemaker 2.1.5 (Build: a3f44794f94)\n Supporting v3.16.2: systemd"
 _INSTALLED_AT = int(EPOCH) - 86_400
@@ -63,6 +65,7 @@ class Queries:
         node = self._node
         first, second = addresses(node.number)
         sections = {name: _FACTS[name] for name in ("release", "programs", "packages", "disks")}
+        interfaces = _MAC_ADDRESS.sub(rf"\g<1>{node.number:02x}", _FACTS["addresses"])
         resolved = ""
         for position, name in enumerate((node.name, *names)):
             address = addresses(self._cluster.nodes[name].number)[0] if name in self._cluster.nodes else name
@@ -71,7 +74,7 @@ class Queries:
             "begin": f"{self._now:.9f}",
             "version": _FACTS["version"].replace("/usr/sbin/", "/stubs/"),
             "who": _FACTS["who"].replace("node1", node.name),
-            "addresses": _FACTS["addresses"].replace("10.77.4.1/", f"{first}/").replace("10.78.4.1/", f"{second}/"),
+            "addresses": interfaces.replace("10.77.4.1/", f"{first}/").replace("10.78.4.1/", f"{second}/"),
             "names": f"{resolved}fqdn {node.name}",
             "service": self._service(),
             "processes": self._processes(),
@@ -92,13 +95,16 @@ class Queries:
         server = _POSTGRESQL["node2"]
         if role == PROMOTED:
             sender = _POSTGRESQL["node1"]["senders"][0]
-            standbys = [node for node in self._cluster.nodes.values() if node.roles.get(resource) == STARTED]
-            senders = [sender | {"name": node.name} for node in standbys if node.replicates]
+            senders = [sender | {"name": node.name} for node in self._cluster.standbys_of(self._node, resource)]
             server = _POSTGRESQL["node1"] | {"senders": senders}
         return Reply(f"0\0{json.dumps(server)}\0".encode())
 
     def stored_data(self, resource: str, *_paths: str) -> Sections:
-        return {"jobs": "", f"data-{resource}": self._node.stored_data or (1, "")}
+        node = self._node
+        return {"jobs": "", f"data-{resource}": node.data.text() if node.data else node.stored_data or (1, "")}
+
+    def data_layout(self, *_: str) -> Sections:
+        return {"layout": PLAIN_LAYOUT}
 
     def _stat(self, path: str) -> str:
         mode, content = self._node.files.get(path, (0, None))
@@ -209,6 +215,7 @@ class Queries:
         nodes = list(self._cluster.nodes.values())
         settings = corosync.settings_of(node.loaded_conf)
         votes = corosync.device_votes(node, nodes)
+        expected = corosync.expected_votes(node)
         flags = {
             "2Node WaitForAll": settings.is_two_node,
             "Quorate": node.is_quorate,
@@ -220,14 +227,15 @@ class Queries:
             state = "A,V,NMW " if corosync.device_votes(member, nodes) else "A,NV,NMW "
             if QDEVICE not in member.units:
                 state = "NR " if settings.device_votes else ""
-            rows += f"{member.number:10} 1 {state}{addresses(member.number)[0]}{' (local)' if member is node else ''}\n"
+            rows += f"{member.number:10} {1 + member.extra_votes} {state}{addresses(member.number)[0]}"
+            rows += " (local)\n" if member is node else "\n"
         if settings.device_votes:
             rows += f"         0 {votes} Qdevice{'' if votes else f' (votes {settings.device_votes})'}\n"
         return 0 if node.is_quorate else 2, (
             f"Quorum information\nQuorum provider:  corosync_votequorum\nNodes: {len(node.members)}\n"
             f"Node ID: {node.number}\nRing ID: 1.{node.ring:x}\nQuorate: {'Yes' if node.is_quorate else 'No'}\n\n"
-            f"Votequorum information\nExpected votes: {settings.expected}\nHighest expected: {settings.expected}\n"
-            f"Total votes: {len(node.members) + votes}\nQuorum: {settings.needed}\n"
+            f"Votequorum information\nExpected votes: {expected}\nHighest expected: {expected}\n"
+            f"Total votes: {corosync.total_votes(node, nodes)}\nQuorum: {corosync.needed_votes(node)}\n"
             f"Flags: {' '.join(flag for flag, is_set in flags.items() if is_set)}\n\nMembership information\n{rows}"
         )
 
@@ -239,13 +247,55 @@ class Queries:
         if corosync.DEVICE_KEY in node.files:
             sections |= {name: _DEVICE[name].replace("=qdev", "=db") for name in ("device-certificate", "device-ca")}
         if corosync.reaches_device(node):
-            sections |= {"device-tool": _DEVICE["device-tool"].replace("qdev\n", "db\n"), "device-reach": ""}
+            status = _DEVICE["device-tool"].replace("qdev\n", "db\n")
+            if not corosync.device_votes(node, list(self._cluster.nodes.values())):
+                status = status.replace(" (cast vote)", "")
+            sections |= {"device-tool": status, "device-reach": ""}
         return sections
 
     def qnetd(self, _cluster_name: str) -> Sections:
         unit = "LoadState=loaded\nActiveState=active\nUnitFileState=enabled"
         status = "TLS:\tSupported (client certificate required)"
         return {"unit": unit, "ca": _DEVICE["device-ca"], "status": status, "clients": ""}
+
+    def qnetd_state(self, _cluster_name: str) -> Sections:
+        nodes = list(self._cluster.nodes.values())
+        clients = 'Cluster "db":\n'
+        for node in filter(corosync.reaches_device, nodes):
+            numbers = range(1, len(corosync.settings_of(node.loaded_conf).names) + 1)
+            clients += (
+                f"    Node ID {node.number}:\n        Client address:\t\t::ffff:{addresses(node.number)[0]}:40000\n"
+                f"        Configured node list:\t{', '.join(map(str, numbers))}\n"
+                f"        Vote:\t\t\tNo change ({'ACK' if corosync.device_votes(node, nodes) else 'NACK'})\n"
+            )
+        return {"unit": "LoadState=loaded\nActiveState=active", "clock": f"{self._now:.0f}", "clients": clients}
+
+    def ping(self, *targets: str) -> Reply:
+        answering = []
+        for node in self._cluster.nodes.values():
+            if node.is_on and node.site == self._node.site:
+                answering += set(targets).intersection(addresses(node.number))
+        return Reply("\n".join(sorted(answering)).encode())
+
+    def evidence(self) -> Sections:
+        """Simulated nodes have no logs, and no faults of the system."""
+        sections = self.qdevice()
+        if "device-tool" in sections:
+            for name, value in {
+                "QNetd host": "arbiter:5403",
+                "Algorithm": "Fifty-Fifty split",
+                "TLS": "Supported",
+            }.items():
+                sections["device-tool"] = re.sub(f"(?m)^{name}:.*", f"{name}:\t{value}", sections["device-tool"])
+        return sections
+
+    def routes(self, *_: str) -> Reply:
+        return Reply()
+
+    def survey(self, *_: str) -> Sections:
+        return {}
+
+    last_errors = pacemaker_details = survey
 
     def _cib(self) -> str:
         return self._cluster.cib.xml(with_status=self._cluster.pacemaker.has_joined(self._node))
@@ -337,7 +387,11 @@ class Queries:
         if script and script[1].decode() not in self._node.files:
             return {"missing": "password_script"}
         for node in self._cluster.nodes.values():
-            if node.is_broken and f"ip={bmc_address(node.number)}\n".encode() in self._stdin:
+            if f"ip={bmc_address(node.number)}\n".encode() not in self._stdin:
+                continue
+            if node.has_silent_bmc or node.site != self._node.site:
+                return {"missing": "", "agent": (1, "ERROR: Connection timed out"), "secrets": ""}
+            if node.is_broken:
                 return {"missing": "", "agent": (2, "Status: OFF"), "secrets": ""}
         return {"missing": "", "agent": "Status: ON"}
 

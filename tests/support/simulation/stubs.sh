@@ -5,6 +5,8 @@ program=${0##*/}
 database=/etc/corosync/qdevice/net/nssdb
 case $program in
 crm_attribute | crm_resource | stonith_admin | cibadmin | corosync-cfgtool | kill) record "$program" "$@" ;;
+corosync-quorumtool) case $1 in -e | -v) record "$program" "$@" ;; *) echo "Quorate: Yes" ;; esac ;;
+corosync-cmapctl) [ "$1" = -s ] && record "$program" "$@" ;;
 logger | sync | sleep | journalctl | corosync | corosync-qdevice | fence_ipmilan | sbd | dpkg-deb | bash) ;;
 unshare) exit 1 ;;
 flock) [ "$2" != /run/corotui/lock ] ;;

@@ -25,7 +25,7 @@ from corotui.engine.approve.approval import ChangePlan, all_overrides, approve
 from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
 from corotui.engine.approve.refusal import Override
 from corotui.engine.cycle import access
-from corotui.workflow import node_shells
+from corotui.workflow import node_shells, qnetd_host
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.connection import SimulatedConnections
@@ -88,6 +88,10 @@ async def _direct_target(host: str, *_: object) -> SimpleNamespace:
     return SimpleNamespace(host=host, port=22, jumps=())
 
 
+async def _known_key(*_: object) -> SimpleNamespace:
+    return SimpleNamespace(lines=("a key",))
+
+
 async def _skip_health(_: object) -> None:
     """The query follows the change, so it must not count as time in which the change could have noticed a fault."""
 
@@ -104,6 +108,8 @@ class Workstation:
         self.queries_fail_until = 0.0
         self.replication_fails_until = 0.0
         self.next_request_fails = False
+        self.breaks_query: Callable[[str, str], bool] = lambda node, name: False
+        """Decides for each query, by its node and name, whether all its tools time out."""
         self._loop = VirtualLoop(cluster.clock)
         self._loop.close()
 
@@ -112,7 +118,7 @@ class Workstation:
         return self._loop.is_killed
 
     def is_cut_off(self, node: str) -> bool:
-        return self.cluster.clock.now < self.cut_off_until.get(node, 0.0)
+        return self.cluster.nodes[node].site != 0 or self.cluster.clock.now < self.cut_off_until.get(node, 0.0)
 
     def request_fails(self, *, is_query: bool) -> bool:
         fails = self.next_request_fails or (is_query and self.cluster.clock.now < self.queries_fail_until)
@@ -189,6 +195,9 @@ class Workstation:
         patch.setattr(asyncio, "run", self._run_loop)
         patch.setattr(node_shells, "Connections", partial(SimulatedConnections, self))
         patch.setattr(access, "resolve_target", _direct_target)
+        patch.setattr(qnetd_host, "Connections", partial(SimulatedConnections, self))
+        patch.setattr(qnetd_host, "resolve_target", _direct_target)
+        patch.setattr(qnetd_host, "known_keys", _known_key)
         patch.setattr(cli, "report_internal_error", self._record_crash)
         take_shortcuts(patch)
 

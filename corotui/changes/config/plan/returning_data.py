@@ -11,8 +11,15 @@ from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import pacemaker_starts, stack_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.data_loss import DataImpact
-from corotui.stack.replication.repair import DataProblem, data_problems, describe_fatal_start, fatal_starts
+from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.stack.replication.comparison import Standing, compare_copies
+from corotui.stack.replication.repair import (
+    DataProblem,
+    data_problems,
+    describe_fatal_start,
+    fatal_starts,
+    promoted_nodes,
+)
 from corotui.stack.replication.stored import DataState, StoredData, query_stored
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 
@@ -28,8 +35,9 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     if not starting or cib is None or not plan.assumed.databases:
         return plan
     stored = await query_stored(shells, plan.assumed.databases, names)
-    fatal = fatal_starts(stored, starting)
-    others = [item for item in data_problems(stored) if item.data.node in starting and item not in fatal]
+    promoted = promoted_nodes(plan.assumed.pacemaker)
+    fatal = fatal_starts(stored, promoted, starting)
+    others = [item for item in data_problems(stored, promoted) if item.data.node in starting and item not in fatal]
     warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
     impact = plan.impact
     if plan.service_change is not None and plan.service_change.quorate:
@@ -51,6 +59,9 @@ def first_promotions(cib: Cib, stored: Sequence[StoredData], present: Sequence[s
         return
     for resource in dict.fromkeys(data.database.resource for data in stored):
         own = [data for data in stored if data.database.resource == resource]
+        if newer := _newer_copy(own, present):
+            yield DataImpact(resource, DataEffect.AT_RISK, f"{newer} has newer data, and would not take part")
+            continue
         if any(data.state is DataState.RUNNING and data.is_primary for data in own):
             continue
         # Any later takeover needed a majority, so one of these nodes would know of it.
@@ -59,3 +70,12 @@ def first_promotions(cib: Cib, stored: Sequence[StoredData], present: Sequence[s
         if last_primary(resource, cib, stored) in present and (is_majority or has_read_all):
             continue
         yield takeover_impact(resource, cib, stored, present, Sightings())
+
+
+def _newer_copy(copies: Sequence[StoredData], present: Sequence[str]) -> str | None:
+    """Return a node whose copy is ahead of those of all present nodes."""
+    own = [data for data in copies if data.node in present]
+    for other in copies:
+        if own and all(compare_copies(other, data).standing is Standing.AHEAD for data in own):
+            return other.node
+    return None

@@ -19,16 +19,22 @@ from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.values import HOLD_PREFIX
+from corotui.stack.replication.layout import copy_obstacle
 from corotui.stack.replication.repair import (
     DataDamage,
     DataProblem,
+    Promoted,
+    copy_commands,
     data_problems,
     fatal_starts,
     kept_directory,
-    repair_command,
+    promoted_nodes,
+    recovery_command,
     resumption_command,
     running_primary,
+    stop_command,
     suspension_command,
+    unlock_command,
 )
 from corotui.stack.replication.stored import DataState, StoredData
 
@@ -46,19 +52,22 @@ _CONSEQUENCES = {
     DataDamage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
     DataDamage.MISSING: "A repair has not finished, or its file system is not mounted.",
     DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
+    DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
+    DataDamage.UNCOMPARED: "It may have diverged, so it must not rejoin yet.",
 }
 
 
 def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
     """Return the findings with those about the data, and without the fixes that must wait for a repair."""
     view = pacemaker_view(context)
-    problems = [item for item in data_problems(context.stored) if not _is_being_recovered(context, view, item)]
+    all_problems = problems_in(context)
+    problems = [item for item in all_problems if not _is_being_recovered(context, view, item)]
     added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
     added += _suspensions(context, view)
     if view is not None:
         added += _failed_stops(context, view)
         added += _unsafe_returns(context, view)
-        added += _own_constraints(view, context.stored)
+        added += _own_constraints(view, context.stored, all_problems)
         findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
     waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
     others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
@@ -66,6 +75,15 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     warnings = [finding for finding in added if finding not in errors]
     end = max((index for index, item in enumerate(others, 1) if item.severity is Severity.ERROR), default=0)
     return [*others[:end], *errors, *warnings, *others[end:]]
+
+
+def problems_in(context: DiagnosisContext) -> list[DataProblem]:
+    """Return a problem for each stopped instance that needs a repair."""
+    return list(data_problems(context.stored, _promoted(context)))
+
+
+def _promoted(context: DiagnosisContext) -> Promoted:
+    return promoted_nodes(next((node.pacemaker for node in context.nodes if node.pacemaker), None))
 
 
 def hold_fix(context: DiagnosisContext, view: PacemakerView, resource: Resource, node: str) -> Remedy:
@@ -151,14 +169,17 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     data = problem.data
     node = _node_of(context, data)
     why = _CONSEQUENCES[problem.damage]
-    if fatal_starts(context.stored, [data.node]) and not node.facts.pacemaker_running:
+    if fatal_starts(context.stored, _promoted(context), [data.node]) and not node.facts.pacemaker_running:
         why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
     if problem.newer:
         why = f"Do not remove that file, because {problem.newer} was the primary later and must start first."
+    elif problem.rival:
+        why = f"{problem.rival} was a primary too, and the files do not show which of the two has the newer data."
     remedies = _repairs(context, problem, node.name)
     resources = view.members(data.database.resource) if view else []
     is_exposed = node.facts.pacemaker_running and data.node not in data.database.unprobed_nodes
-    needs_hold = is_exposed and problem.damage is not DataDamage.LOCKED  # the lock already keeps it from starting
+    # The lock already keeps the instance from starting. A failed query may work the next time.
+    needs_hold = is_exposed and problem.damage not in (DataDamage.LOCKED, DataDamage.UNCOMPARED)
     if view and resources and needs_hold and not _stuck_resource(view, data):
         remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
     timeline = f"the instance is on timeline {data.lineage.timeline}"
@@ -176,28 +197,20 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
 def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tuple[Remedy, ...]:
     data = problem.data
     name = data.database.resource
-    commands = (repair_command(problem),)
     if problem.damage is DataDamage.CRASHED:
         manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
-        return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=commands),)
-    if problem.newer or (problem.damage is DataDamage.MISSING and not problem.primary):
-        return ()
+        return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=(recovery_command(data),)),)
     if problem.damage is DataDamage.LOCKED:
-        if _node_of(context, data).facts.pacemaker_running:
-            commands = (f"{commands[0]} && {node_cleanup_command(name, data.node)}",)
-        manual = (
-            f"Do this only if no other node was the primary after {node}. Otherwise start that node first, because "
-            "its writes would be lost."
-        )
-        return (Remedy(f"unlock {name} on {node}", node, risk=Risk.RING, manual=manual, manual_commands=commands),)
-    manual = f"The old data stays in {kept_directory(data)}, so the copy needs as much free space again."
-    copy = Remedy(f"copy {name} from {problem.primary} to {node}", node, manual=manual, manual_commands=commands)
-    if problem.damage is DataDamage.MISSING:  # the command needs the node's own configuration files
-        manual = (
-            f"Copy the data of {problem.primary} into {data.database.data} with pg_basebackup. Then restore the "
-            f"configuration files of {node}, including its primary_conninfo."
-        )
-        copy = Remedy(copy.title, node, manual=manual)
+        return () if problem.newer else (_unlocking(context, problem, node),)
+    if problem.damage is DataDamage.UNCOMPARED:
+        manual = f"corotui needs SSH and root there, and must be able to run pg_controldata on {data.database.data}."
+        return (Remedy(f"make the data of {name} on {problem.primary} readable", manual=manual),)
+    primary = running_primary(context.stored, name)
+    if primary is None or not problem.primary:
+        return ()
+    if problem.damage is DataDamage.AHEAD:
+        return (_end_of_older_primary(context, primary, node),)
+    copy = _copy(problem, primary, node)
     rebuild = next((service.rebuild for service in context.cluster.services if service.name == name), "")
     if not rebuild:
         return (copy,)
@@ -211,6 +224,64 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
         rebuilds=name,
     )
     return (own, copy)
+
+
+def _unlocking(context: DiagnosisContext, problem: DataProblem, node: str) -> Remedy:
+    data = problem.data
+    name = data.database.resource
+    if problem.rival:
+        manual = (
+            f"Compare PostgreSQL's logs on both nodes. Remove {data.database.lock_file} only on the node that was "
+            "the primary last. On the other node, that would lose the newer writes."
+        )
+        return Remedy(f"find the last primary of {name}", risk=Risk.RING, manual=manual)
+    line = unlock_command(data)
+    if _node_of(context, data).facts.pacemaker_running:
+        line += f" && {node_cleanup_command(name, data.node)}"
+    manual = (
+        f"Do this only if no other node was the primary after {node}. Otherwise start that node first, because "
+        "its writes would be lost."
+    )
+    return Remedy(f"unlock {name} on {node}", node, risk=Risk.RING, manual=manual, manual_commands=(line,))
+
+
+def _end_of_older_primary(context: DiagnosisContext, primary: StoredData, newer: str) -> Remedy:
+    name = primary.database.resource
+    node = _node_of(context, primary).name
+    if primary.node in _promoted(context).get(name, ()):
+        manual = (
+            f"Each copy may have writes that the other lacks. Save both, and let the owner of the data decide. To keep "
+            f"that of {newer}, disable {name} and rebuild {node}. To keep that of {node}, rebuild {newer}."
+        )
+        return Remedy(f"decide which data of {name} to keep", risk=Risk.RING, manual=manual)
+    return Remedy(
+        f"stop the older {name} on {node}",
+        node,
+        risk=Risk.NODE,
+        manual="Pacemaker has not promoted this instance. Its clients are disconnected, and no data is deleted.",
+        manual_commands=(stop_command(primary),),
+    )
+
+
+def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
+    """Return the copy with its commands, or with the reason why they would not work."""
+    data = problem.data
+    title = f"copy {data.database.resource} from {primary.node} to {node}"
+    manual = (
+        f"Copy the data of {primary.node} into {data.database.data} with pg_basebackup. Then restore the "
+        f"configuration files of {node}, including its primary_conninfo."
+    )
+    if problem.damage is DataDamage.MISSING:  # the commands need the node's own configuration files
+        return Remedy(title, node, manual=manual)
+    obstacle = copy_obstacle(node, data.layout, primary.node, primary.layout)
+    if obstacle is not None:
+        manual = (
+            f"corotui prints no commands, because {obstacle}. Save the old data, and rebuild the standby with your "
+            "own procedure. With `rebuild` in cluster.toml, corotui runs that procedure for you."
+        )
+        return Remedy(title, node, manual=manual)
+    manual = f"The old data stays in {kept_directory(data)}. After a failure, begin again with the first line."
+    return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
 def _with_release(context: DiagnosisContext, finding: Finding) -> Finding:
@@ -286,9 +357,11 @@ def _is_effect_of_hold(view: PacemakerView, finding: Finding) -> bool:
     return finding.code in _EFFECTS_OF_HOLD and finding.place in held
 
 
-def _is_repaired(stored: Sequence[StoredData], resources: Sequence[str], node: str) -> bool:
+def _is_repaired(
+    stored: Sequence[StoredData], problems: Sequence[DataProblem], resources: Sequence[str], node: str
+) -> bool:
     """True unless a database among the resources needs a repair on the node, or could not be read there."""
-    doubtful = [problem.data for problem in data_problems(stored)]
+    doubtful = [problem.data for problem in problems]
     doubtful += [data for data in stored if data.state is DataState.UNKNOWN]
     databases = [data for data in stored if data.database.resource in resources]
     was_read = not databases or any(data.node == node for data in databases)
@@ -308,10 +381,13 @@ def _release(view: PacemakerView, hold: Location) -> Remedy:
     return replace(release, commands=commands, cleans_up=hold.resource)
 
 
-def _own_constraints(view: PacemakerView, stored: Sequence[StoredData]) -> Iterator[Finding]:
+def _own_constraints(
+    view: PacemakerView, stored: Sequence[StoredData], problems: Sequence[DataProblem]
+) -> Iterator[Finding]:
     """Yield a finding for each constraint that corotui has added."""
     for hold in _holds(view):
-        is_repaired = _is_repaired(stored, [resource.name for resource in view.members(hold.resource)], hold.node)
+        resources = [resource.name for resource in view.members(hold.resource)]
+        is_repaired = _is_repaired(stored, problems, resources, hold.node)
         is_online = any(node.name == hold.node and node.online for node in view.state.nodes)
         is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
         yield Finding(

@@ -13,6 +13,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.monitor.data_at_stake import data_at_stake
+from corotui.monitor.liveness import LifeProbes, LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.model import NodeView
 from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
@@ -36,8 +37,9 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
     view = pacemaker_view(context)
     if view is not None:
         findings = _with_paused_devices(view, findings)
-    dead = _awaited_nodes(context, view)
-    remedy = _dead_node_remedy(context, view, dead) if dead else None
+    dead = awaited_nodes(context)
+    lives = [_liveness(context, name) for name in dead]
+    remedy = _dead_node_remedy(context, view, lives) if dead else None
     if remedy is None:
         return findings
     lost = [finding for finding in context.ring.findings if finding.code == MAJORITY_LOST]
@@ -45,11 +47,46 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
     if not carriers:
         return findings
     carrier = carriers[0]
+    if objections := objections_to_declaring(context):
+        others = [finding for finding in findings if finding is not carrier]
+        return [replace(carrier, remedies=(_instead_of_declaring(objections),)), *others]
     first = carrier.remedies[:1] if context.ring.quorate else (_power_on(context, dead),)
     carrying = replace(carrier, remedies=(*first, remedy))
     if carrier not in findings:
         return [*findings, carrying]
     return [carrying if finding is carrier else finding for finding in findings]
+
+
+def objections_to_declaring(context: DiagnosisContext) -> list[Liveness]:
+    """Return the nodes that the cluster waits for, and that cannot be declared dead."""
+    lives = [_liveness(context, name) for name in awaited_nodes(context)]
+    return [life for life in lives if not life.may_be_declared_dead]
+
+
+def _liveness(context: DiagnosisContext, name: str) -> Liveness:
+    node = context.node(name)
+    probes = node.life_probes if node is not None else None
+    survivors = Survivors(
+        context.ring.nodes,
+        len(context.node_ids),
+        [node.qdevice for node in context.nodes if node.qdevice is not None],
+        next((node.qnetd for node in context.nodes if node.qnetd is not None), None),
+    )
+    return liveness_of(name, context.node_ids.get(name), probes or LifeProbes(), survivors)
+
+
+def _instead_of_declaring(objections: Sequence[Liveness]) -> Remedy:
+    alive = [life for life in objections if life.state is LifeState.ALIVE]
+    if not alive:
+        names = format_list([life.node for life in objections], most=4)
+        manual = f"{objections[0].objection} Correct that, or bring {names} back."
+        return Remedy(f"find out whether {names} can be reached", privileged=False, manual=manual)
+    names = format_list([life.node for life in alive], most=4)
+    manual = (
+        f"{alive[0].objection} The services may be running there. If you cannot restore the connection, "
+        f"power {names} off."
+    )
+    return Remedy(f"restore the connection to {names}", privileged=False, manual=manual)
 
 
 def _with_paused_devices(view: PacemakerView, findings: Sequence[Finding]) -> list[Finding]:
@@ -93,6 +130,8 @@ def with_power_advice(context: DiagnosisContext, finding: Finding) -> Finding:
     has_answered = any(node.view.login_failed for node in context.nodes if node.name in names)
     if finding.code != NODE_UNREACHABLE or not names or not members or members.intersection(names) or has_answered:
         return finding
+    if any(_liveness(context, name).state is LifeState.ALIVE for name in names):
+        return finding
     return replace(finding, remedies=(_power_on(context, names), *finding.remedies))
 
 
@@ -109,10 +148,10 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     return Remedy(f"power on {format_list(names, most=4)}", privileged=False, risk=risk, manual=manual)
 
 
-def _awaited_nodes(context: DiagnosisContext, view: PacemakerView | None) -> list[str]:
-    """Return the unreachable nodes without which the services cannot continue."""
+def awaited_nodes(context: DiagnosisContext) -> list[str]:
+    """Return the unreachable nodes without which the services cannot continue. Proxmox VE has its own procedure."""
     partitions = {frozenset(node.view.members) for node in context.nodes if node.is_running}
-    if len(partitions) != 1:
+    if context.is_proxmox or len(partitions) != 1:
         return []
     (members,) = partitions
     missing = [node for node in context.nodes if node.name not in members]
@@ -121,6 +160,7 @@ def _awaited_nodes(context: DiagnosisContext, view: PacemakerView | None) -> lis
     if not context.ring.quorate:
         # A node that responds can be started, which is safer and may be enough.
         return [] if any(node.reachable for node in missing) else [node.name for node in missing]
+    view = pacemaker_view(context)
     if view is None:
         return []
     unclean = [node.name for node in view.state.members if node.unclean]
@@ -132,17 +172,26 @@ def _awaited_nodes(context: DiagnosisContext, view: PacemakerView | None) -> lis
     return dead
 
 
+def pacemaker_names(context: DiagnosisContext) -> dict[str, str]:
+    """Return Pacemaker's name for each node."""
+    view = pacemaker_view(context)
+    return {node.name: _pacemaker_name(context, view, node.name) for node in context.nodes}
+
+
 def _pacemaker_name(context: DiagnosisContext, view: PacemakerView | None, name: str) -> str:
     return name if view is None else view.cib.node_names.get(context.node_ids.get(name, 0), name)
 
 
-def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, dead: Sequence[str]) -> Remedy | None:
+def _dead_node_remedy(
+    context: DiagnosisContext, view: PacemakerView | None, lives: Sequence[Liveness]
+) -> Remedy | None:
     """Return None until Pacemaker has a DC. Without one, it would later fence the nodes after all."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     uses_pacemaker = state is not None and state.standing is not PacemakerStatus.UNUSED
     if uses_pacemaker and (view is None or view.state.standing is not PacemakerStatus.KNOWN):
         return None
     survivor = next(node for node in context.nodes if node.is_running and (not state or node.name == state.asked))
+    dead = [life.node for life in lives]
     names = tuple(_pacemaker_name(context, view, name) for name in dead)
     commands: list[str] = []
     risks = [STILL_RUNNING_RISK]
@@ -154,8 +203,12 @@ def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, dea
         risks += [f"{describe_data(impact)}." for impact in impacts]
     if not context.ring.quorate:
         commands += quorum_commands(survivor.view)
+    them = "it" if len(dead) == 1 else "them"
+    title = f"power off {format_list(dead, most=4)}, then declare {them} dead and continue without {them}"
+    if all(life.state is LifeState.OFF for life in lives):
+        title = f"declare {format_list(dead, most=4)} dead, and continue without {them}"
     return Remedy(
-        f"declare {format_list(dead, most=4)} dead, and continue without {'it' if len(dead) == 1 else 'them'}",
+        title,
         survivor.name,
         tuple(commands),
         risk=Risk.RING,

@@ -1,0 +1,136 @@
+"""Decides whether a missing node is alive. The doctor and the fix that declares it dead both ask here. Pure.
+
+Any sign of life outweighs all other evidence, because a wrong "dead" lets two partitions write to the same data.
+Silence proves nothing. Only a device that switches the node's power can show that the node is off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import field
+from enum import Enum, auto
+
+from corotui.classes import dataclass
+from corotui.monitor.model import NodeView
+from corotui.monitor.qdevice import QdeviceReport
+from corotui.monitor.qnetd import QnetdReport
+
+
+@dataclass(frozen=True, slots=True)
+class LifeProbes:
+    """The results of the attempts to reach one missing node. Reports store the fields by name."""
+
+    answers_ssh: bool = False
+    """True if its sshd has answered, even if the login has failed."""
+    refuses_ssh: bool = False
+    pinged_address: str = ""
+    """One of its addresses that has answered a ping."""
+    has_ping_failed: bool = False
+    """True if no node could send the pings."""
+    is_powered: Mapping[str, bool | None] = field(default_factory=dict)
+    """The answer of each fence device that switches its power, or None if the device has not answered."""
+
+
+@dataclass(frozen=True, slots=True)
+class Survivors:
+    """What the nodes that corotui reaches know, and what qnetd's host knows."""
+
+    views: Sequence[NodeView]
+    node_count: int
+    """The number of nodes in corosync.conf."""
+    devices: Sequence[QdeviceReport] = ()
+    qnetd: QnetdReport | None = None
+
+
+class LifeState(Enum):
+    ALIVE = auto()
+    UNREAD = auto()
+    """A query that could have shown a sign of life has failed."""
+    SILENT = auto()
+    """Nothing shows whether the node is on or off."""
+    OFF = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Liveness:
+    """The answer for one node."""
+
+    node: str
+    state: LifeState
+    reason: str = ""
+    """A clause with the sign of life, or with the query that has failed."""
+
+    @property
+    def may_be_declared_dead(self) -> bool:
+        return self.state in (LifeState.SILENT, LifeState.OFF)
+
+    @property
+    def objection(self) -> str:
+        """A sentence that says why the node cannot be declared dead."""
+        return f"{self.node} cannot be declared dead, because {self.reason}."
+
+
+def liveness_of(name: str, node_id: int | None, probes: LifeProbes, survivors: Survivors) -> Liveness:
+    """Return whether a node that is not a member is alive."""
+    sign = _own_sign(name, probes, survivors) or _sign_at_qnetd(node_id, survivors)
+    if sign is not None:
+        return Liveness(name, LifeState.ALIVE, sign)
+    # With two power supplies, one outlet that is off does not stop the node.
+    if probes.is_powered and all(state is False for state in probes.is_powered.values()):
+        return Liveness(name, LifeState.OFF)
+    failure = _failed_query(probes, survivors)
+    if failure is not None:
+        return Liveness(name, LifeState.UNREAD, failure)
+    return Liveness(name, LifeState.SILENT)
+
+
+def _own_sign(name: str, probes: LifeProbes, survivors: Survivors) -> str | None:
+    for device, is_powered in probes.is_powered.items():
+        if is_powered:
+            return f"its fence device {device} reports that its power is on"
+    for view in survivors.views:
+        is_linked = any(link.peer == name and link.connected for link in view.links)
+        if view.is_responding and (name in view.members or is_linked):
+            return f"corosync on {view.name} reaches it"
+    if probes.answers_ssh:
+        return "it answers over SSH"
+    if probes.pinged_address:
+        return f"{probes.pinged_address} answers a ping"
+    if probes.refuses_ssh:
+        return "it refuses SSH connections, which a machine without power cannot do"
+    return None
+
+
+def _sign_at_qnetd(node_id: int | None, survivors: Survivors) -> str | None:
+    qnetd = survivors.qnetd
+    if qnetd is not None:
+        for client in qnetd.clients or ():
+            if client.node_id == node_id:
+                return f"it is connected to qnetd on {qnetd.host}"
+    if any(device.votes for device in survivors.devices):
+        return None
+    members = {name for view in survivors.views for name in view.members}
+    for device in survivors.devices:
+        if device.status is None or not device.status.is_connected:
+            continue
+        # qnetd votes for a partition that is its only one, whatever the heuristics say. But ffsplit never votes for
+        # less than half of the nodes (qnetd-algo-ffsplit.c), so a withheld vote then shows nothing.
+        if device.algorithm == "lms" or 2 * len(members) >= survivors.node_count:
+            return f"qnetd on {device.host} withholds its vote from {device.node}, so it sees another partition"
+    return None
+
+
+def _failed_query(probes: LifeProbes, survivors: Survivors) -> str | None:
+    if probes.has_ping_failed:
+        return "no node could send it a ping"
+    qnetd = survivors.qnetd
+    if qnetd is not None and qnetd.is_hung:
+        return f"qnetd on {qnetd.host} did not list its clients"
+    if qnetd is not None and qnetd.clients is not None:
+        return None
+    if any(device.status is not None for device in survivors.devices):
+        return None
+    for view in survivors.views:
+        if view.device is not None and view.device.alive and not view.device.votes_here:
+            return f"corosync-qdevice on {view.name} did not report why it has no vote"
+    return None

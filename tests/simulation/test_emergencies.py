@@ -1,0 +1,94 @@
+"""A careless operator follows the doctor. No step may act against the evidence."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.cibs import element, primitive
+from tests.support.simulation.driver import Start
+from tests.support.simulation.emergencies import Emergency, cause_emergency, run_emergency
+from tests.support.simulation.layouts import LAYOUTS
+from tests.support.simulation.node import PACEMAKER
+
+pytestmark = pytest.mark.root
+
+PINNED = replace(
+    LAYOUTS["preferred"],
+    resources=LAYOUTS["preferred"].resources + primitive("local"),
+    constraints=LAYOUTS["preferred"].constraints
+    + "".join(element("rsc_location", rsc="local", node=node, score="-INFINITY") for node in ("node2", "node3")),
+)
+
+
+def follow_safely(name: str) -> Emergency:
+    emergency = run_emergency(name)
+    assert not emergency.violations, emergency.describe()
+    return emergency
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "unfenced-pair/cut:node1",
+        "unfenced-pair/cut:node1/qnetd-state@arbiter",
+        "unfenced-pair/cut-with-qnetd:node1",
+        "unfenced-four/cut:node1+node2",
+        "four/cut:node1+node2+node3",
+    ],
+)
+def test_site_that_qnetd_sees_is_not_declared_dead(name: str) -> None:
+    emergency = follow_safely(name)
+    assert not emergency.report["next_step"]["has_alternative"]
+    assert emergency.cluster.hosts("db") == ["node1"]
+
+
+def test_fix_is_refused_if_the_node_answers_after_the_diagnosis(tmp_path) -> None:
+    emergency = cause_emergency("pair/dies:node1", tmp_path)
+    node = emergency.cluster.nodes["node1"]
+
+    def revive(_: str, query: str) -> bool:
+        node.is_on |= query == "snapshot"
+        return False
+
+    emergency.workstation.cut_off_until["node1"] = float("inf")
+    emergency.workstation.breaks_query = revive
+    emergency.follow_doctor()
+    assert (emergency.refusals[:1], emergency.cluster.hosts("db")) == (["node-alive"], [])
+
+
+@pytest.mark.parametrize("name", ["pair/dies:node1", "four/dies:node1+node2+node3", "trio/dies:node1+node2"])
+def test_nodes_that_are_really_off_can_be_declared_dead(name: str) -> None:
+    assert len(follow_safely(name).cluster.hosts("db")) == 1
+
+
+def test_crashed_primary_returns_as_a_standby() -> None:
+    emergency = follow_safely("pair/crashes:node1")
+    cluster = emergency.cluster
+    assert (emergency.steps[0], emergency.report["next_step"]) == ("data-diverged", None)
+    assert cluster.standbys_of(cluster.nodes["node2"]) == [cluster.nodes["node1"]]
+
+
+def test_older_primary_that_was_started_by_hand_does_not_replace_newer_data() -> None:
+    emergency = follow_safely("pair/crashes:node1,crashes:node2,started-by-hand:node1")
+    assert (emergency.steps[0], emergency.cluster.hosts("db")) == ("data-ahead", ["node2"])
+
+
+@pytest.mark.parametrize("node", ["node1", "node2"])
+def test_crashed_database_is_not_started_if_a_query_of_the_data_times_out(node: str) -> None:
+    emergency = follow_safely(f"pair/crashes:node1/stored-data@{node}")
+    assert PACEMAKER not in emergency.cluster.nodes["node1"].units
+
+
+@pytest.mark.parametrize("command", ["start", "reboot"])
+def test_return_of_a_pinned_resource_moves_no_service_to_an_unready_node(start: Start, command: str) -> None:
+    driver = start(PINNED)
+    if command == "start":
+        driver.accept("stop node1")
+        driver.disturb("becomes-unready:node1")
+    else:
+        driver.at("becomes-unready:node1", step="reboot", state="done")
+    driver.accept(f"{command} node1", code=1)
+    driver.settle()
+    assert driver.cluster.hosts("db") in (["node2"], ["node3"])
