@@ -65,7 +65,7 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
         _print_message(f"Creating the virtual environment {VENV} …")
         _run([sys.executable, "-m", "venv", str(VENV)], "Could not create the virtual environment")
     if not is_ready:
-        _print_message("Installing corotui's libraries. This may take a minute …")
+        _print_message(f"Installing corotui's libraries{' and test tools' if extra else ''}. This may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
         if sys.version_info[:2] > NEWEST_PYTHON:
             _print_message("This Python is newer than corotui's pinned libraries, so their newest versions are used.")

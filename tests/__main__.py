@@ -12,6 +12,8 @@ import sys
 from corotui import bootstrap
 
 QUICK_PACKAGES = ("openssh-client", "git")
+if os.geteuid() == 0:
+    QUICK_PACKAGES += ("e2fsprogs",)  # only chattr keeps root from writing to a file
 # Debian packages for practice nodes and their BMCs, an SSH server, terminal sessions, manual pages, shell completion,
 # Ansible inventories and playbooks, and the linter of the node scripts.
 PACKAGES = (
@@ -34,7 +36,7 @@ PACKAGES = (
     "ansible-core",
     "shellcheck",
 )
-VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime", "e2fsprogs")
+VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime")
 
 
 def needed_packages(arguments: list[str]) -> tuple[str, ...]:

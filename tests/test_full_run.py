@@ -14,7 +14,7 @@ from tests.support.run_record import DURATIONS, read_durations, update_durations
 
 pytestmark = pytest.mark.slow
 
-MARKERS = ("slow", "core", "nodes", "unpinned", "acceptance")
+MARKERS = ("slow", "core", "nodes", "unpinned", "repetition", "acceptance")
 HEADER = """
 import os, pathlib, pytest
 
@@ -70,9 +70,9 @@ def project(tmp_path: Path) -> Project:
     return made
 
 
-@pytest.mark.parametrize(("arguments", "ran"), [((), "a"), (("--ci",), "bc"), (("--all",), "abcde")])
+@pytest.mark.parametrize(("arguments", "ran"), [((), "a"), (("--ci",), "bc"), (("--all",), "abcdef")])
 def test_each_tier_runs_its_groups(project, arguments, ran):
-    project.add("three", e="slow unpinned", f="nodes acceptance")
+    project.add("three", e="slow unpinned", f="slow repetition", g="nodes acceptance")
     assert project.run(*arguments) == (0, list(ran))
 
 
@@ -86,6 +86,13 @@ def test_full_run_repeats_only_the_file_that_failed(project, workers, fault):
     assert project.run("--all", workers) == (0, list("cd"))
     assert project.run("--all", workers) == (0, [])
     assert project.listed() == []
+
+
+@pytest.mark.parametrize("arguments", [("--all", "-n0"), ("--all", "-n2"), ("--pending",)])
+def test_selection_that_has_already_passed_succeeds_but_an_empty_one_does_not(project, arguments):
+    project.run("--all", "tests/test_one.py")
+    assert project.run(*arguments, "tests/test_one.py") == (0, [])
+    assert project.run(*arguments, "-k", "nothing") == (pytest.ExitCode.NO_TESTS_COLLECTED, [])
 
 
 def test_killed_run_keeps_its_results_despite_a_cut_line(project):

@@ -80,7 +80,8 @@ def test_changed_pins_make_the_environment_outdated(tmp_path, monkeypatch):
 
 def test_mac_starts_without_netifaces(tmp_path):
     code = """
-import sys
+import sys, sysconfig
+sysconfig.get_config_vars()  # the name of their module contains sys.platform
 from corotui import __main__, bootstrap
 import corotui.cli.main
 bootstrap.run_in_venv = lambda *_: sys.exit("installs again")

@@ -82,6 +82,7 @@ def codes(document: dict) -> list[str]:
 
 @pytest.mark.parametrize("noise", [0, 600])
 @pytest.mark.parametrize("name", LOGS)
+@pytest.mark.slow
 def test_all_commands_put_the_reason_first(run: CommandLine, tmp_path: Path, name: str, noise: int) -> None:
     path = saved(tmp_path, log(LOGS[name], noise))
     first = run.json("doctor", "--from", path)["findings"][0]
@@ -195,6 +196,7 @@ async def test_exit_code_of_corosync_is_the_answer_if_no_line_gives_a_reason(tmp
 
 
 @pytest.mark.parametrize("release", ["bookworm", "trixie"])
+@pytest.mark.slow
 async def test_journals_of_a_restart_a_reboot_and_a_full_stop_give_no_warning(release: str) -> None:
     path = Path(__file__).parents[1] / "fixtures" / "healthy_journals" / f"{release}.tar.xz"
     assert {finding.severity for finding in (await diagnose_files([str(path)])).findings} <= {"info"}

@@ -69,6 +69,7 @@ def test_check_reports_diagnostics_and_predicted_result(file: Path, run: Conf) -
     assert found["consequences"]["token_ms"] == 3650
 
 
+@pytest.mark.slow
 def test_check_prints_one_json_line_per_file(tmp_path: Path, run: Conf) -> None:
     paths = [tmp_path / f"{number}.conf" for number in range(600)]
     for number, path in enumerate(paths):

@@ -114,6 +114,7 @@ def test_multicast_file_is_converted_only_if_the_nodes_are_known() -> None:
 
 
 @pytest.mark.parametrize(("source", "target"), list(permutations((V1, V2, V3), 2)), ids=str)
+@pytest.mark.slow
 def test_every_fix_changes_a_file_with_a_missing_line(source: Version, target: Version) -> None:
     lines = generate_conf(cluster(source, 2)).splitlines(keepends=True)
     for index in range(len(lines)):

@@ -55,6 +55,7 @@ def limit_memory() -> None:
         "explain -",
     ],
 )
+@pytest.mark.slow
 def test_endless_or_deeply_nested_input_is_a_usage_error(command: str, tmp_path: Path) -> None:
     (tmp_path / "deep.conf").write_bytes(DEEP)
     (tmp_path / "good.conf").write_bytes(VALID)

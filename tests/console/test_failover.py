@@ -34,6 +34,7 @@ FENCE = (FailoverCase.FENCE,)
         ),
     ],
 )
+@pytest.mark.slow
 async def test_failover_runs_only_after_its_form_and_its_confirmation(keys, request_) -> None:
     async with console(checked(status=TrialStatus.CHANGED)) as ui:
         await ui.press(*keys, "enter")
@@ -47,6 +48,7 @@ async def test_failover_runs_only_after_its_form_and_its_confirmation(keys, requ
     ("label", "text"),
     [("cases", "x"), ("probe", "host"), ("report", "r.pdf"), ("ticket", "x" * 201), ("target time", "0")],
 )
+@pytest.mark.slow
 async def test_invalid_field_keeps_the_form_open_and_gets_the_focus(label: str, text: str) -> None:
     async with console(checked()) as ui:
         await ui.press("T")

@@ -69,6 +69,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
 
 
 @pytest.mark.parametrize("name", STATES)
+@pytest.mark.slow
 def test_every_pane_draws_only_visible_text(name: str) -> None:
     planted = plant(STATES[name], keep=KEPT)
     rows = rows_of(planted)

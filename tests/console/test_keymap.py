@@ -290,6 +290,7 @@ async def test_cluster_list_shows_keymap_notices_at_startup(file: Path, here: Pa
 
 
 @pytest.mark.parametrize("step", Step)
+@pytest.mark.slow
 async def test_help_shows_all_keys_without_scrolling_at_80x24(step: Step) -> None:
     async with console(replace(console_states.ring(), step=step)) as ui:
         await ui.press("question_mark")

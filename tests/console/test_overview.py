@@ -111,6 +111,7 @@ async def test_details_show_the_logged_error_and_escape_returns_to_the_service()
         (overviews.database(), ("ctrl+p", *"standby node3", "enter"), StandbyRequest(("node3",))),
     ],
 )
+@pytest.mark.slow
 async def test_action_runs_only_after_its_confirmation(state, keys, request_) -> None:
     async with console(state) as ui:
         await ui.press(*keys)

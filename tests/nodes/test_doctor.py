@@ -248,7 +248,6 @@ async def test_fault_on_one_node_is_diagnosed_and_fixed(ring: PracticeCluster, f
         await wait_until_healthy(ring, shells)
 
 
-@pytest.mark.core
 async def test_hung_corosync_is_killed_and_started_again(ring: PracticeCluster) -> None:
     """The doctor itself resumes a suspended daemon, so this test supplies the remedy for a daemon that is stuck."""
     async with injected(ring, "daemon-hung") as shells:

@@ -134,6 +134,7 @@ def losses(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
 
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
+@pytest.mark.slow
 def test_released_interface_is_preserved(record: Path) -> None:
     found = [loss for loss in losses(json.loads(record.read_text()), today()) if loss not in WIDENED | NEVER_IN_FILES]
     assert not found, "\n".join(found)

@@ -23,7 +23,9 @@ from tests.support.simulation.scenarios import Scenario, run_safely, run_scenari
 pytestmark = pytest.mark.root
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize(
+    "seed", [*range(10), *(pytest.param(seed, marks=pytest.mark.repetition) for seed in range(10, 40))]
+)
 def test_disturbed_change_violates_no_invariant(seed: int) -> None:
     result = run_scenario(scenario_of(seed, all_changes()))
     assert not result.violations, result.describe()

@@ -7,7 +7,7 @@ often share a cluster.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import pytest
 
@@ -15,6 +15,8 @@ from tests.support.run_record import Code, RunRecord, file_of, pending_files, su
 
 _SLOWEST = 10
 _PASSED = pytest.StashKey[list[str]]()
+_FINISHED = pytest.StashKey[int]()
+"""The number of files that were left out, because they had passed."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -41,6 +43,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         finished = [item for item in items if file_of(item.nodeid) not in pending]
         items[:] = [item for item in items if file_of(item.nodeid) in pending]
         config.hook.pytest_deselected(items=finished)
+        config.stash[_FINISHED] = len({item.path for item in finished})
+        if hasattr(config, "workeroutput"):
+            config.workeroutput["finished"] = config.stash[_FINISHED]
     return result
 
 
@@ -71,6 +76,11 @@ class Recorder:
     @pytest.hookimpl(optionalhook=True)
     def pytest_xdist_node_collection_finished(self, ids: Sequence[str]) -> None:
         self._selected = ids
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node) -> None:
+        if finished := getattr(node, "workeroutput", {}).get("finished"):
+            self._config.stash[_FINISHED] = finished
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         self._selected = [item.nodeid for item in session.items]
@@ -103,7 +113,7 @@ class Recorder:
         pending = self._pending()
         if self._config.option.pending and pending:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
-        elif session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and not self._is_narrowed:
+        elif session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self._config.stash.get(_FINISHED, 0):
             session.exitstatus = pytest.ExitCode.OK
         if self._seconds and not self._is_narrowed:
             measured = sum_durations(self._record.passed.values())
@@ -116,19 +126,24 @@ class Recorder:
             self._print_slowest(terminalreporter)
         if not self._is_full_run:
             return
-        terminalreporter.section("files that have not passed with the present code")
+        terminalreporter.section("results with the present code")
+        for line in self._summary():
+            terminalreporter.line(line)
+
+    def _summary(self) -> Iterator[str]:
         if not self._has_collected:
-            terminalreporter.line("Unknown, because the tests could not be collected.")
+            yield "The results are unknown, because the tests could not be collected."
             return
-        pending = self._pending()
-        for name in pending:
-            terminalreporter.line(name)
-        if self._is_narrowed:
-            terminalreporter.line("Only the selected tests count here. For all files, run: python3 -m tests --pending")
-        elif pending:
-            terminalreporter.line(f"Files left: {len(pending)}. To run only these, use: python3 -m tests --all")
-        else:
-            terminalreporter.line("None. To run all files again, use: python3 -m tests --all --cache-clear")
+        if finished := self._config.stash.get(_FINISHED, 0):
+            yield f"Files that had already passed: {finished}. To run them again, add --cache-clear."
+        if pending := self._pending():
+            yield "These files have not passed:"
+            yield from pending
+            yield f"Files left: {len(pending)}. To continue, run: python3 -m tests --all"
+        elif not self._is_narrowed:
+            yield "All files have passed."
+        elif self._selected or finished:
+            yield "All selected tests have passed. For the other files, run: python3 -m tests --pending"
 
     @property
     def _has_collected(self) -> bool:

@@ -19,7 +19,7 @@ touch tr true uname uniq wc xargs xz yes zcat
 """
 # A minimal Debian has these too, with the packages of QUICK_PACKAGES in tests/__main__.py.
 _OTHER_QUICK_PROGRAMS = """
-chroot dash git perl python3 setpriv ssh ssh-add ssh-agent ssh-keygen sync
+chattr chroot dash git perl python3 setpriv ssh ssh-add ssh-agent ssh-keygen sync
 """
 _HOST_PATH = os.pathsep.join((os.defpath, os.environ.get("PATH", "")))
 _SYSTEM_PATH = re.compile(

@@ -35,8 +35,8 @@ _unmet_requirements = cache(host_requirements.unmet_requirements)
 
 
 def with_release(version: str, *values: object) -> object:
-    """Return the parameters of a test for a Pacemaker release. CI leaves out Debian 11 and unstable."""
-    marks = () if version in _WITH_NODE_IMAGE else pytest.mark.unpinned
+    """Return the parameters of a test for a Pacemaker release. CI runs it with that of Debian 13."""
+    marks = {"3.0": (), "2.1": pytest.mark.repetition}.get(version, pytest.mark.unpinned)
     return pytest.param(version, *values, marks=marks)
 
 

@@ -22,12 +22,13 @@ GROUPS = {
     "core": ("are the core on practice nodes", "--ci"),
     "nodes": ("boot other practice nodes", "--all"),
     "unpinned": ("need Debian 11, unstable or the newest libraries", "--all"),
+    "repetition": ("repeat others with another release or seed", "--all"),
     "root": ("need root", "--ci"),
     "slow": ("are slow or need more programs", "--ci"),
 }
 """For each marker, what its tests do, and the option that runs them."""
 _IN_CI = {"core", "root", "slow"}
-_ALL = {"quick", *_IN_CI, "builds", "nodes", "unpinned"}
+_ALL = {"quick", *_IN_CI, "builds", "nodes", "repetition", "unpinned"}
 _SELECTIONS = {
     "ci": (_IN_CI, "run what CI runs after the quick tests; needs root"),
     "all": (_ALL, "run all tests except the two series, or the files that have not passed yet; needs root"),

@@ -24,6 +24,7 @@ def test_recordings_include_changes_with_and_without_resets() -> None:
 
 
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: "/".join(name_of(path)))
+@pytest.mark.slow
 def test_plan_announces_the_observed_resets(path: Path) -> None:
     recording = Recording.load(path)
     replay = plan_again(recording)

@@ -306,6 +306,7 @@ def kill_at(proxmox: FakeProxmox, number: int) -> None:
 
 
 @pytest.mark.parametrize("undoes", [False, True])
+@pytest.mark.slow
 async def test_recovery_after_a_kill_at_any_request(undoes: bool) -> None:
     for number in count():
         proxmox = cluster()

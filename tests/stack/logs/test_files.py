@@ -447,6 +447,7 @@ def test_too_many_relevant_lines_keep_the_newest_and_report_it(tmp_path: Path, m
     assert (events(logs), gaps(logs)) == (EXPECTED[1:], {GapKind.TRUNCATED})
 
 
+@pytest.mark.slow
 def test_large_log_with_a_huge_line_is_read_in_bounded_memory(tmp_path: Path) -> None:
     noise = log(entries=ENTRIES[:1]).encode() * 300_000
     with tarfile.open(tmp_path / "r.tgz", "w:gz", compresslevel=1) as file:

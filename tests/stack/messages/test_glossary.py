@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from itertools import pairwise
 from pathlib import Path
 
+import pytest
+
 import corotui
 from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.stack.messages.dictionary import load_messages
@@ -46,6 +48,7 @@ def codes_of(tree: ast.Module) -> Iterator[str]:
             yield from texts(constant.value)
 
 
+@pytest.mark.slow
 def test_every_finding_code_has_a_description() -> None:
     paths = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in ("conf", "console")]
     given = {code for path in paths for code in codes_of(SOURCE.trees[SOURCE.module(path)])}
@@ -72,6 +75,7 @@ def string_constants(tree: ast.Module) -> dict[str, str]:
     return constants
 
 
+@pytest.mark.slow
 def test_described_refusal_codes_are_those_of_the_planners() -> None:
     trees = SOURCE.trees.values()
     all_constants: dict[str, str] = {}
