@@ -280,7 +280,7 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
             "own procedure. With `rebuild` in cluster.toml, corotui runs that procedure for you."
         )
         return Remedy(title, node, manual=manual)
-    manual = f"The old data stays in {kept_directory(data)}. After a failure, begin again with the first line."
+    manual = f"The old data stays in {kept_directory(data)}. If the second line fails, repeat the first two."
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 

@@ -82,10 +82,7 @@ def _instead_of_declaring(objections: Sequence[Liveness]) -> Remedy:
         manual = f"{objections[0].objection} Correct that, or bring {names} back."
         return Remedy(f"find out whether {names} can be reached", privileged=False, manual=manual)
     names = format_list([life.node for life in alive], most=4)
-    manual = (
-        f"{alive[0].objection} The services may be running there. If you cannot restore the connection, "
-        f"power {names} off."
-    )
+    manual = f"{alive[0].objection} The services may be running there, with newer data. Check that on its console."
     return Remedy(f"restore the connection to {names}", privileged=False, manual=manual)
 
 
