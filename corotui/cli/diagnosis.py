@@ -20,7 +20,7 @@ from corotui.cluster.finding import (
     Remedy,
     Severity,
     in_brief,
-    without_checked_commands,
+    without_guarded_commands,
 )
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.causes.services import DISABLED
@@ -52,7 +52,7 @@ def print_diagnosis(
     ordered = tuple(guidance.in_order(findings))
     shown = ordered if out.verbose else in_brief(ordered)
     if not out.verbose and not source:  # for files, corotui cannot run the fix
-        shown = tuple(map(without_checked_commands, shown))
+        shown = tuple(map(without_guarded_commands, shown))
     errors = [finding for finding in shown if finding.severity is Severity.ERROR]
     urgent = [finding for finding in shown if finding in errors or finding.code == CHANGE_INTERRUPTED]
     if guidance.finding is not None and urgent and shown[0] not in urgent:

@@ -17,7 +17,7 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
-from corotui.cluster.finding import Finding, Remedy, RollOut, in_brief, without_checked_commands
+from corotui.cluster.finding import Finding, Remedy, RollOut, in_brief, without_guarded_commands
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
@@ -98,7 +98,7 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
         plans.append(await workflow.fixes.plan(chosen))
         shown = [replace(finding, remedies=tuple(map(beside_plan, finding.chosen_remedies))) for finding in chosen]
         if not out.verbose:
-            shown = list(map(without_checked_commands, shown))
+            shown = list(map(without_guarded_commands, shown))
         out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
         out.data()
         print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands

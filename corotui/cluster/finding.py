@@ -186,8 +186,14 @@ class Remedy:
 
     @property
     def has_own_checks(self) -> bool:
-        """True if the plan first checks that a node is dead or that data is outdated. Pasted commands would not."""
+        """True if the plan first checks that a node is dead or that data is outdated, and states the risks itself."""
         return self.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(self.rebuilds)
+
+    @property
+    def is_guarded(self) -> bool:
+        """True if corotui predicts or checks the remedy before it runs it. Pasted commands would skip that."""
+        changes_cluster = self.starts_daemon or self.reloads or self.pacemaker_change is not None
+        return self.is_automatic and (changes_cluster or self.has_own_checks)
 
     @property
     def shown_commands(self) -> tuple[str, ...]:
@@ -285,9 +291,14 @@ def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     return tuple(brief)
 
 
-def without_checked_commands(finding: Finding) -> Finding:
+def without_guarded_commands(finding: Finding) -> Finding:
     """Return a finding without the commands that only corotui should run."""
-    remedies = [replace(item, commands=()) if item.has_own_checks else item for item in finding.remedies]
+    remedies = []
+    for remedy in finding.remedies:
+        if remedy.is_guarded:
+            remedies.append(replace(remedy, commands=(), manual_commands=(), undo=""))
+        else:
+            remedies.append(remedy)
     return replace(finding, remedies=tuple(remedies))
 
 

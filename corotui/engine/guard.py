@@ -1,8 +1,7 @@
 """Decides whether a step of a change may be taken now. Every kind of change asks here.
 
 A plan can be minutes or hours old when one of its steps is due. The guard therefore predicts the step from the present
-state, and compares the result with the harms that the operator has accepted. An obstacle is a clause that says why the
-step must not be taken, or "".
+state, and compares the result with the harms that the operator has accepted.
 """
 
 from __future__ import annotations
@@ -11,11 +10,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from enum import Enum, auto
 
 from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
 from corotui.engine.approve.harms import Accepted, Harm, HarmKind
+from corotui.engine.obstacle import Ground, StepObstacle
 from corotui.engine.predict.impact_text import describe_actions
 from corotui.engine.step_effect import LiveCluster, StepEffect
 from corotui.errors import RefusedError
-from corotui.monitor.health import UNKNOWN_STATE
 from corotui.monitor.model import Ring
 from corotui.monitor.quorum import forecast_stop, loses_majority
 from corotui.stack.pacemaker.scenario import Scenario
@@ -53,7 +53,7 @@ class Clearance:
     """The guard's answer for one step."""
 
     step: GuardedStep
-    obstacle: str = ""
+    obstacle: StepObstacle | None = None
     harms: tuple[Harm, ...] = ()
 
 
@@ -66,16 +66,16 @@ class Guard:
         self._save = save
         self._before_step = accepted
 
-    async def ask(self, step: GuardedStep, cluster: LiveCluster) -> str:
+    async def ask(self, step: GuardedStep, cluster: LiveCluster) -> StepObstacle | None:
         """Return the obstacle of a step. Without one, the step counts as taken."""
         clearance = await self.check(step, cluster)
-        if not clearance.obstacle:
+        if clearance.obstacle is None:
             self.admit(clearance)
         return clearance.obstacle
 
     def admit(self, clearance: Clearance) -> None:
         """Use up the harms of a checked step. The journal has them first, so a recovery cannot repeat them."""
-        if clearance.obstacle:
+        if clearance.obstacle is not None:
             raise refused_step(clearance.obstacle)
         self._before_step = self.accepted
         if clearance.harms:
@@ -89,19 +89,16 @@ class Guard:
 
     async def check(self, step: GuardedStep, cluster: LiveCluster) -> Clearance:
         """Decide about a step without using anything up. `admit` must follow before the step is taken."""
-        # Such a start restores nothing, and with Pacemaker enabled at boot it repeats after each fencing.
-        if step.scenario.starting and not step.is_unmanaged:
-            accepts_unknown = self._accepts_unknown(step)
-            obstacle = await cluster.find_fatal_start(step.scenario.starting, accepts_unknown=accepts_unknown)
-            if obstacle:
-                return Clearance(step, obstacle)
+        obstacle = await self._check_data(step, cluster)
+        if obstacle is not None:
+            return Clearance(step, obstacle)
         if _causes_no_action(step, cluster):
             return Clearance(step)
         effect = await cluster.predict(step.scenario, self.ready_commands)
-        if effect is None:
-            return Clearance(step, self._judge_unknown(step))
+        if isinstance(effect, Unread):
+            return Clearance(step, self._judge_unknown(step, effect))
         clearance = await self._compare(step, effect, cluster)
-        if clearance.obstacle:
+        if clearance.obstacle is not None:
             return clearance
         # No flag skips a readiness command, so it must not keep a failed change in place.
         if step.direction is Direction.ROLLBACK:
@@ -111,8 +108,19 @@ class Guard:
             return clearance
         return await self._check_readiness(step, successors, cluster)
 
+    async def _check_data(self, step: GuardedStep, cluster: LiveCluster) -> StepObstacle | None:
+        """A start on crashed data restores nothing. With Pacemaker enabled at boot, it repeats after each fencing."""
+        if not step.scenario.starting or step.is_unmanaged:
+            return None
+        found = await cluster.find_fatal_start(step.scenario.starting)
+        if not isinstance(found, Unread):
+            return found
+        if self._accepts_unknown(step):
+            return None
+        return StepObstacle(Ground.UNREAD, found.reason)
+
     async def _compare(self, step: GuardedStep, effect: StepEffect, cluster: LiveCluster) -> Clearance:
-        if self._judge(step, effect):
+        if self._judge(step, effect) is not None:
             # A refusal cannot prevent what Pacemaker will do anyway, such as the fencing of a node that has failed.
             effect = await cluster.without_pending(effect, self.ready_commands)
         return Clearance(step, self._judge(step, effect), effect.harms)
@@ -122,14 +130,15 @@ class Guard:
     ) -> Clearance:
         for service, node in successors:
             failure = await cluster.run_ready_command(self.ready_commands[service], service, node)
-            if failure:
-                return Clearance(step, f"the readiness command of {service} {failure}")
+            if failure is not None:
+                return Clearance(step, StepObstacle(Ground.NOT_READY, f"the readiness command of {service} {failure}"))
         # Each command may take half a minute, in which the replication can break or the successor can change.
         latest = await cluster.predict(step.scenario, self.ready_commands)
-        if latest is None:
-            return Clearance(step, UNKNOWN_STATE.text)
+        if isinstance(latest, Unread):
+            return Clearance(step, StepObstacle(Ground.UNREAD, latest.reason))
         if self._successors(step, latest) != successors:
-            return Clearance(step, "the nodes that would take over have changed during their readiness commands")
+            reason = "the nodes that would take over have changed during their readiness commands"
+            return Clearance(step, StepObstacle(Ground.CHANGED, reason))
         return await self._compare(step, latest, cluster)
 
     def _successors(self, step: GuardedStep, effect: StepEffect) -> list[tuple[str, str]]:
@@ -145,31 +154,31 @@ class Guard:
         # The failed change itself may be the reason why a query fails.
         return step.direction is Direction.ROLLBACK
 
-    def _judge_unknown(self, step: GuardedStep) -> str:
-        """Unknown is not safe, with three exceptions."""
-        if step.direction is Direction.ROLLBACK:  # the failed change itself may be the reason why a query fails
-            return ""
-        # No other Pacemaker may be left, and only this start can then end the outage.
+    def _judge_unknown(self, step: GuardedStep, unread: Unread) -> StepObstacle | None:
+        """Unknown is not safe, unless it is accepted or only a start can end an outage."""
+        # No other Pacemaker may be left that could make the prediction.
         if step.scenario.starting and not self._expects_checked_move():
-            return ""
-        if not self.accepted.covers(Harm(HarmKind.UNKNOWN)):
-            return UNKNOWN_STATE.text
-        if self.ready_commands:  # no flag skips them
-            return f"{UNKNOWN_STATE.text}, and so is the node on which a readiness command must pass"
-        return ""
+            return None
+        if not self._accepts_unknown(step):
+            return StepObstacle(Ground.UNREAD, unread.reason)
+        if self.ready_commands and step.direction is not Direction.ROLLBACK:  # no flag skips them
+            reason = f"{unread.reason}, so the node on which a readiness command must pass is unknown"
+            return StepObstacle(Ground.UNREAD, reason)
+        return None
 
     def _expects_checked_move(self) -> bool:
         return any(self.accepted.covers(Harm(HarmKind.INTERRUPTION, service)) for service in self.ready_commands)
 
-    def _judge(self, step: GuardedStep, effect: StepEffect) -> str:
+    def _judge(self, step: GuardedStep, effect: StepEffect) -> StepObstacle | None:
         for harm in effect.harms:
             if not self._allows(step, harm):
-                return effect.describe(harm)
+                return StepObstacle(Ground.HARM, effect.describe(harm))
         # Clients do not notice these stops, but they show that the cluster is no longer the one that was planned for.
         was_predicted = not self.accepted.covers(Harm(HarmKind.UNKNOWN))
         if step.direction is Direction.FORWARD and was_predicted and effect.unplanned_stops:
-            return f"Pacemaker would {describe_actions(effect.unplanned_stops)}, which the plan did not announce"
-        return ""
+            reason = f"Pacemaker would {describe_actions(effect.unplanned_stops)}, which the plan did not announce"
+            return StepObstacle(Ground.CHANGED, reason)
+        return None
 
     def _allows(self, step: GuardedStep, harm: Harm) -> bool:
         if self.accepted.covers(harm):
@@ -182,19 +191,19 @@ class Guard:
             return True
         return self.accepted.covers(Harm(HarmKind.UNKNOWN, harm.subject))
 
-    def check_corosync_stop(self, ring: Ring, nodes: Sequence[str], *, needs_quorum: bool) -> str:
+    def check_corosync_stop(self, ring: Ring, nodes: Sequence[str], *, needs_quorum: bool) -> StepObstacle | None:
         """Return the obstacle of stopping corosync. With `needs_quorum`, the plan has promised quorum throughout."""
         if not needs_quorum:
             if self.accepted.covers(Harm(HarmKind.QUORUM_LOSS)):
-                return ""
+                return None
             if not ring.quorate:  # there is nothing to lose, and the restart may be the repair
-                return ""
+                return None
         forecast = forecast_stop(ring, nodes)
         if forecast.keeps_quorum:
-            return ""
-        return forecast.sentence
+            return None
+        return StepObstacle(Ground.QUORUM, forecast.sentence)
 
-    def check_device_stop(self, ring: Ring) -> str:
+    def check_device_stop(self, ring: Ring) -> StepObstacle | None:
         """Return the obstacle of stopping corosync-qdevice on all nodes."""
         votes = 0
         needed = []
@@ -205,16 +214,16 @@ class Guard:
             if view.quorum is not None:
                 needed.append(view.quorum)
         if not members:
-            return ""
+            return None
         if needed and votes >= max(needed):
-            return ""
-        return "quorum may depend on its vote"
+            return None
+        return StepObstacle(Ground.QUORUM, "quorum may depend on its vote")
 
-    def check_reload(self, ring: Ring, expected_votes: int, leaving: Collection[str]) -> str:
+    def check_reload(self, ring: Ring, expected_votes: int, leaving: Collection[str]) -> StepObstacle | None:
         """Return the obstacle of a reload. New votes count as expected immediately, but are cast only later."""
         if loses_majority(ring, expected_votes, leaving):
-            return "the cluster would lose quorum"
-        return ""
+            return StepObstacle(Ground.QUORUM, "the cluster would lose quorum")
+        return None
 
 
 def _causes_no_action(step: GuardedStep, cluster: LiveCluster) -> bool:
@@ -228,9 +237,9 @@ def _causes_no_action(step: GuardedStep, cluster: LiveCluster) -> bool:
     return step.scenario == Scenario()
 
 
-def refused_step(obstacle: str) -> RefusedError:
+def refused_step(obstacle: StepObstacle) -> RefusedError:
     return RefusedError(
-        f"The last check before the change failed: {obstacle}.",
+        f"The last check before the change failed: {obstacle.reason}.",
         next_step="Fix that, or run the command again to see a new plan. Readiness commands are set in cluster.toml.",
         codes=(CHECK_FAILED,),
     )

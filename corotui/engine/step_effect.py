@@ -9,10 +9,12 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import last_part
+from corotui.cluster.reading import Unread
 from corotui.cluster.text import one_line
 from corotui.engine.approve.harms import DATA_HARMS, Harm, HarmKind, service_harms
 from corotui.engine.observe.deviations import DeviationKind
 from corotui.engine.observe.supervision import Supervisor
+from corotui.engine.obstacle import Ground, StepObstacle
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.data import data_impacts, nodes_to_check, with_replicas_of
 from corotui.engine.predict.impact import ServiceEffect
@@ -20,6 +22,7 @@ from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.stages import Stage
 from corotui.errors import CommandTimeoutError, CorotuiError
+from corotui.monitor.health import UNKNOWN_STATE
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -33,7 +36,7 @@ from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.simulation import Simulation, simulate
 from corotui.stack.replication.query import with_replication
 from corotui.stack.replication.repair import describe_fatal_start, fatal_starts, promoted_nodes, unchecked_starts
-from corotui.stack.replication.stored import query_stored
+from corotui.stack.replication.stored import query_stored, read_copies
 
 _READY_LIMIT = 30.0  # seconds
 _MAX_OUTPUT = 200  # characters
@@ -178,12 +181,12 @@ class LiveCluster:
     def runs_pacemaker(self) -> bool:
         return bool(self._nodes)
 
-    async def predict(self, scenario: Scenario, ready_commands: Mapping[str, str]) -> StepEffect | None:
-        """Return the effect of a scenario, or None if no node can simulate it."""
+    async def predict(self, scenario: Scenario, ready_commands: Mapping[str, str]) -> StepEffect | Unread:
+        """Return the effect of a scenario, from the first node that can simulate it."""
         now = self._outlook or await observe_first(self._shells, self._nodes, scenario)
         self._outlook = None
         if now is None:
-            return None
+            return Unread(UNKNOWN_STATE.text)
         simulation = now.simulation
         if any(action.interrupts for action in simulation.actions):
             state = await with_replication(simulation.before, now.cib, self._shells, self._assumed.all_names)
@@ -192,22 +195,24 @@ class LiveCluster:
 
     async def without_pending(self, effect: StepEffect, ready_commands: Mapping[str, str]) -> StepEffect:
         """Return the effect without what Pacemaker is about to do in any case."""
-        pending = await self.predict(Scenario(), ready_commands) or StepEffect()
+        pending = await self.predict(Scenario(), ready_commands)
+        if isinstance(pending, Unread):
+            return effect
         harms = tuple(harm for harm in effect.harms if harm not in pending.harms)
         stops = tuple(action for action in effect.unplanned_stops if action not in pending.unplanned_stops)
         return replace(effect, harms=harms, unplanned_stops=stops)
 
-    async def find_fatal_start(self, nodes: Sequence[str], *, accepts_unknown: bool) -> str:
-        """Return why Pacemaker could fence one of these nodes after its start there, or ""."""
-        stored = await query_stored(self._shells, self._assumed.databases, self._assumed.all_names)
-        unchecked = unchecked_starts(stored, nodes)
-        if unchecked and not accepts_unknown:
-            return f"the query of the data of {unchecked[0].database.resource} on {unchecked[0].node} has failed"
-        fatal = fatal_starts(stored, promoted_nodes(self._assumed.pacemaker), nodes)
-        return next(map(describe_fatal_start, fatal), "")
+    async def find_fatal_start(self, nodes: Sequence[str]) -> StepObstacle | Unread | None:
+        """Return why Pacemaker would fence one of these nodes after its start there."""
+        readings = await query_stored(self._shells, self._assumed.databases, self._assumed.all_names)
+        if fatal := fatal_starts(read_copies(readings), promoted_nodes(self._assumed.pacemaker), nodes):
+            return StepObstacle(Ground.DATA, describe_fatal_start(fatal[0]))
+        if unchecked := unchecked_starts(readings, nodes):
+            return Unread(unchecked[0].describe())
+        return None
 
-    async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str:
-        """Return a phrase that says how the command has failed, or ""."""
+    async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str | None:
+        """Return a phrase that says how the command has failed, or None if it has passed."""
         node = self._assumed.own_name(pacemaker_name)
         if node not in self._shells.by_node:
             return f"cannot run on {node}, which is not an online node of cluster.toml"
@@ -217,7 +222,9 @@ class LiveCluster:
             return f"did not finish on {node} within {_READY_LIMIT:.0f} s"
         except CorotuiError as error:
             return f"did not finish on {node} ({error.what})"
-        return "" if result.exit_code == 0 else result.describe(node)
+        if result.exit_code == 0:
+            return None
+        return result.describe(node)
 
 
 def witnesses_of(supervisor: Supervisor) -> list[str]:

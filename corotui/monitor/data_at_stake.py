@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.phrasing import format_datetime, format_size
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.event_kinds import DEPARTURES, RETURNS, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib
@@ -49,4 +49,23 @@ def _sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
         elif event.kind is EventKind.RESOURCE_PROMOTED:
             faults.pop(event.node, None)
             primary = event.node
-    return Sightings(recorded_primary=primary, faults=faults)
+    return Sightings(recorded_primary=primary, faults=faults | _absences(history))
+
+
+def _absences(history: Sequence[RingEvent]) -> dict[str, str]:
+    """Return a clause for a node that has left a complete cluster, which has not been complete since."""
+    gone: set[str] = set()
+    absences: dict[str, str] = {}
+    for event in history:
+        nodes = event.fields.nodes or tuple(filter(None, [event.node]))
+        if event.kind in RETURNS:
+            gone.difference_update(nodes)
+            if not gone:
+                absences.clear()
+        elif event.kind in DEPARTURES:
+            # A failed SSH connection alone does not show that the node has missed anything.
+            if event.kind is not EventKind.NODE_UNREACHABLE and gone.issubset(nodes):
+                for node in nodes:
+                    absences.setdefault(node, f"{node} has been separated from it since {format_datetime(event.at)}")
+            gone.update(nodes)
+    return absences

@@ -68,6 +68,15 @@ HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.TOKEN_LOST, Even
 """Event kinds that appear only in the history. Live monitoring never emits them."""
 FROM_LOGS: Final = (EventKind.NODE_FENCED, EventKind.FENCING_FAILED, EventKind.NODE_REBOOTED)
 """Event kinds that only the nodes' logs show."""
+DEPARTURES: Final = (
+    EventKind.NODE_LEFT,
+    EventKind.NODE_LOST,
+    EventKind.CLUSTER_SPLIT,
+    EventKind.COROSYNC_STOPPED,
+    EventKind.NODE_UNREACHABLE,
+)
+"""Event kinds after which a node is, or may be, outside the cluster. The last node has no member to report its loss."""
+RETURNS: Final = (EventKind.NODE_JOINED, EventKind.CLUSTER_MERGED, EventKind.COROSYNC_STARTED, EventKind.NODE_REACHABLE)
 
 
 class QuorumChange(StrEnum):

@@ -1,4 +1,4 @@
-"""Detect votes that were changed with corosync-quorumtool while nodes are missing. No I/O.
+"""How to force quorum while nodes are missing, and how to detect that it was forced. No I/O.
 
 Each daemon is compared with the configuration that it has loaded. The cluster directory is ahead of the daemons during
 a change of members.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.text import parse_int
@@ -39,6 +40,20 @@ def forced_quorum_findings(members: Sequence[NodeView], missing: Sequence[str]) 
         remedies=(Remedy("bring the missing nodes back", manual=manual),),
     )
     return [finding]
+
+
+def quorum_commands(view: NodeView, *, is_proxmox: bool = False) -> Iterator[str]:
+    """Yield the commands that give this node's partition quorum, until corosync restarts."""
+    lacking = (view.quorum or 0) - (view.total_votes or 0)
+    if lacking > 0 and view.device is not None:
+        # corosync keeps expecting the votes of a quorum device, whatever `corosync-quorumtool -e` sets.
+        yield command("corosync-quorumtool", "-v", str((view.votes or 0) + lacking))
+    elif lacking > 0 and is_proxmox:
+        yield command("pvecm", "expected", str(view.total_votes))
+    elif lacking > 0:  # corosync rejects a number below the present votes
+        yield command("corosync-quorumtool", "-e", str(view.total_votes))
+    if "WaitForAll" in view.flags:
+        yield command("corosync-cmapctl", "-s", "quorum.cancel_wait_for_all", "u8", "1")
 
 
 def _changes(view: NodeView) -> Iterator[str]:

@@ -422,7 +422,8 @@ def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
             yield HealthProblem(HealthKind.UNMANAGED, name, text=f"{name} is unmanaged")
     for resource in state.resources:
         name = resource.name
-        if resource.is_active_twice and not (resource.is_fence_device or resource.is_implicit):
+        is_twice = resource.is_active_twice or resource.is_split
+        if is_twice and not (resource.is_fence_device or resource.is_implicit):
             yield HealthProblem(HealthKind.ACTIVE_TWICE, name, text=f"{name} is running twice")
         for node, replica in resource.replicas.items():
             if replica.is_unanswered:
@@ -444,7 +445,8 @@ def device_problems(state: Pacemaker | None) -> list[HealthProblem]:
 def _fencing_problems(state: Pacemaker) -> Iterator[HealthProblem]:
     for node in state.nodes:
         if node.unclean:
-            yield HealthProblem(HealthKind.NODE_UNCLEAN, node=node.name, text=f"{node.name} has not been fenced")
+            text = f"{node.name} has not been fenced" if state.fences else f"{node.name} is unclean in Pacemaker"
+            yield HealthProblem(HealthKind.NODE_UNCLEAN, node=node.name, text=text)
     yield from device_problems(state)
     if state.unfenced_data:
         yield HealthProblem(HealthKind.FENCING_OFF, text="fencing is disabled")

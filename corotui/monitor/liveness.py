@@ -1,6 +1,6 @@
 """Decides whether a missing node is alive. The doctor and the fix that declares it dead both ask here. Pure.
 
-Any sign of life outweighs all other evidence, because a wrong "dead" lets two partitions write to the same data.
+A sign of life outweighs the other evidence, because a wrong "dead" lets two partitions write to the same data.
 Silence proves nothing. Only a device that switches the node's power can show that the node is off.
 """
 
@@ -8,12 +8,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 
 from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
 from corotui.monitor.model import NodeView
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
+
+
+class PowerAnswer(StrEnum):
+    """What a fence device has reported about a node."""
+
+    ON = "on"
+    OFF = "off"
+    NONE = "none"
+    """The device has not answered. It often loses its power together with its node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,10 +35,12 @@ class LifeProbes:
     refuses_ssh: bool = False
     pinged_address: str = ""
     """One of its addresses that has answered a ping."""
-    has_ping_failed: bool = False
-    """True if no node could send the pings."""
-    is_powered: Mapping[str, bool | None] = field(default_factory=dict)
-    """The answer of each fence device that switches its power, or None if the device has not answered."""
+    power: Mapping[str, PowerAnswer] = field(default_factory=dict)
+    """The answer of each fence device that switches its power."""
+    replicating: str = ""
+    """A resource on one of the other nodes that still has a replication connection to it."""
+    unread: tuple[Unread, ...] = ()
+    """The probes that could not be made."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +88,12 @@ def liveness_of(name: str, node_id: int | None, probes: LifeProbes, survivors: S
     if sign is not None:
         return Liveness(name, LifeState.ALIVE, sign)
     # With two power supplies, one outlet that is off does not stop the node.
-    if probes.is_powered and all(state is False for state in probes.is_powered.values()):
+    if set(probes.power.values()) == {PowerAnswer.OFF}:
         return Liveness(name, LifeState.OFF)
+    # Only this sign can outlive the node, so the fence device is believed first.
+    if probes.replicating:
+        reason = f"{probes.replicating} still replicates with it (that ends within a minute after a power loss)"
+        return Liveness(name, LifeState.ALIVE, reason)
     failure = _failed_query(probes, survivors)
     if failure is not None:
         return Liveness(name, LifeState.UNREAD, failure)
@@ -85,8 +101,8 @@ def liveness_of(name: str, node_id: int | None, probes: LifeProbes, survivors: S
 
 
 def _own_sign(name: str, probes: LifeProbes, survivors: Survivors) -> str | None:
-    for device, is_powered in probes.is_powered.items():
-        if is_powered:
+    for device, answer in probes.power.items():
+        if answer is PowerAnswer.ON:
             return f"its fence device {device} reports that its power is on"
     for view in survivors.views:
         is_linked = any(link.peer == name and link.connected for link in view.links)
@@ -121,8 +137,8 @@ def _sign_at_qnetd(node_id: int | None, survivors: Survivors) -> str | None:
 
 
 def _failed_query(probes: LifeProbes, survivors: Survivors) -> str | None:
-    if probes.has_ping_failed:
-        return "no node could send it a ping"
+    if probes.unread:
+        return probes.unread[0].reason
     qnetd = survivors.qnetd
     if qnetd is not None and qnetd.is_hung:
         return f"qnetd on {qnetd.host} did not list its clients"

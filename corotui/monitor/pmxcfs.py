@@ -8,6 +8,7 @@ from typing import Final
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, by_severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
+from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.model import NodeView
 from corotui.stack.facts.pmxcfs import SYNC_LIMIT, Pmxcfs, PmxcfsState
 
@@ -71,9 +72,13 @@ def force_quorum_remedies(views: Sequence[NodeView], survivor: str) -> tuple[Rem
     """Return Proxmox VE's way to make /etc/pve writable without a majority; empty for other clusters."""
     if survivor not in _states(views):
         return ()
+    view = next(view for view in views if view.name == survivor)
+    line = " && ".join(quorum_commands(view, is_proxmox=True))
+    if not line:  # its votes were not read
+        return ()
     manual = (
-        f"Only if all missing nodes are powered off and stay off, run `pvecm expected 1` on {survivor}. If they are "
-        "still running, both sides could start the same guest. A guest with replicated storage loses its newest writes."
+        f"Only if all missing nodes are powered off and stay off, run `{line}` on {survivor}. If they are still "
+        "running, both sides could start the same guest. A guest with replicated storage loses its newest writes."
     )
     return (Remedy("make /etc/pve writable without the missing nodes", survivor, risk=Risk.RING, manual=manual),)
 

@@ -14,10 +14,11 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ErrorReason, NodeView, Ring
 from corotui.monitor.node_report import NodeReport, make_view, parse_report
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.partitions import with_partitions
 from corotui.stack.pacemaker.query import fetch_state_and_cib
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
 
@@ -155,9 +156,28 @@ async def query_pacemaker_and_cib(
 ) -> tuple[Pacemaker | None, CibCopy | None]:
     """Return the Pacemaker state and the CIB from one node, preferably a member; None if no node has Pacemaker.
 
-    If Pacemaker does not answer there, query the next node.
+    If Pacemaker does not answer there, query the next node. The state includes what the other partitions run.
     """
     views = [view for view in ring.nodes if view.has_pacemaker and view.is_responding]
+    state, cib = await _query_first(views, ring, shell, purpose, started)
+    if state is None or state.standing is not PacemakerStatus.KNOWN:
+        return state, cib
+    own = next((view.members for view in views if view.name == state.asked), ())
+    partitions: dict[tuple[str, ...], list[NodeView]] = {}
+    for view in views:
+        if view.members and set(view.members).isdisjoint(own):
+            partitions.setdefault(view.members, []).append(view)
+    answers = await gather_or_raise([_query_first(part, ring, shell, purpose, started) for part in partitions.values()])
+    return with_partitions(state, [other for other, _ in answers if other is not None]), cib
+
+
+async def _query_first(
+    views: Sequence[NodeView],
+    ring: Ring,
+    shell: Callable[[str], Awaitable[Shell]],
+    purpose: Purpose,
+    started: PacemakerQueries | None,
+) -> tuple[Pacemaker | None, CibCopy | None]:
     found: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):
         try:

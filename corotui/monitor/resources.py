@@ -6,19 +6,31 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Risk, Severity, by_severity
+from corotui.cluster.finding import (
+    SEPARATE_RINGS,
+    SPLIT_BRAIN,
+    Evidence,
+    Finding,
+    PacemakerChange,
+    Remedy,
+    Risk,
+    Severity,
+    by_severity,
+)
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import command_remedy
+from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 
 STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
 UNCLEAN = "node-unclean"
+RUNS_TWICE = "resource-twice"
 STILL_RUNNING_RISK = "If a node that counts as dead is still running, both sides write to the same data."
 
 
@@ -47,7 +59,32 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
     findings = [*_unread_cib(state), *_cluster(state), *_nodes(state, ring), *resource_findings(state)]
-    return by_severity(findings)
+    return by_severity([*findings, *split_findings(state, ring)])
+
+
+def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
+    """Yield a finding if several partitions run a service, unless the finding of a split brain covers that."""
+    sentences = list(describe_splits(state))
+    if not sentences or any(finding.code in (SPLIT_BRAIN, SEPARATE_RINGS) for finding in ring.findings):
+        return
+    yield Finding(
+        Severity.ERROR,
+        RUNS_TWICE,
+        " ".join(sentences),
+        why="The cluster is split, and each partition has its own Pacemaker. Clients can reach either instance.",
+        remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
+    )
+
+
+def partition_stop(views: Sequence[NodeView]) -> Remedy:
+    """Return the step that ends a split. Only the operator knows which side has the data that matters."""
+    partitions = dict.fromkeys(view.members for view in sorted(views, key=lambda view: bool(view.quorate)))
+    stops = " or ".join(f"`corotui stop {' '.join(members)}`" for members in partitions)
+    manual = (
+        f"Stop only the partition whose changes you can afford to lose: {stops}. "
+        "Then fix the cause of the split and start the stopped nodes again."
+    )
+    return Remedy("stop one partition", privileged=False, manual=manual)
 
 
 def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
@@ -197,11 +234,15 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
     ]
     for node in notable[:MAX_LISTED]:
         view = by_id.get(node.node_id) or by_name.get(node.name)
-        if node.unclean:
-            yield _unclean(state, node, is_member=view is not None and _is_running_member(ring, view))
+        is_member = view is not None and _is_running_member(ring, view)
+        if view is not None and is_member and node.unclean and not node.online and not state.fences:
+            why = "It did not stop cleanly there. Fencing is disabled, so only its start ends the state UNCLEAN."
+            yield _stopped(Severity.ERROR, [view.name], why)
+        elif node.unclean:
+            yield _unclean(state, node, is_member=is_member)
         elif view is None and node.state == "offline":
             yield remembered_node(node.name, state.asked)
-        elif view is not None and _is_running_member(ring, view) and node.state == "offline":
+        elif view is not None and is_member and node.state == "offline":
             stopped = _stopped(Severity.WARNING, [view.name], _effect_of_stop(state, node))
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
@@ -266,6 +307,8 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
     if node.host_resource:
         why = f"Pacemaker fences this guest node by restarting {node.host_resource}."
         remedies = ()
+    elif not state.fences:
+        why = "Fencing is disabled, so Pacemaker will not fence the node."
     elif attempts:
         reason = f": {attempts[0].reason}" if attempts[0].reason else ""
         why = f"Fencing failed {format_count(len(attempts), 'time')}{reason}."
@@ -287,7 +330,8 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
     connection_failures = failures_of(state, node.name) if node.is_remote else []
     what = f"{node.name} is offline and has not been fenced, so Pacemaker starts no resources."
     if is_member or is_fenced_while_online(state, node):
-        what = f"{node.name} is still running, but Pacemaker has decided to fence it."
+        decision = "has decided to fence it" if state.fences else "counts it as unclean"
+        what = f"{node.name} is still running, but Pacemaker {decision}."
         remedies = ()  # a confirmation would start the node's resources a second time
     elif held or node.is_remote:
         what = f"{node.name} was lost without a clean shutdown. Its resources cannot move until it is fenced."

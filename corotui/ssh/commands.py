@@ -598,6 +598,13 @@ class CommandShell(ABC):
         # sudo prints its reason first and may then quote the entire command. A login shell prints its reason last.
         printed = bounded_text(bytes(command.startup_output))
         output = one_line(printed if is_sudo else last_part(printed, 300), limit=300).strip() or "no output"
+        if is_sudo and not printed.strip():  # sudo always gives a reason, so the node may have lost its power
+            return NodeUnreachableError(
+                "the node did not start the command, and printed nothing",
+                node=self.node,
+                stage="run",
+                next_step="Check that the node is running, and that `sudo true` does not hang there.",
+            )
         if is_sudo:
             terminal = f"add `Defaults:{self.user} !requiretty` with visudo on {self.node}"
             if "must have a tty" in output:  # sudo runs with LC_ALL=C

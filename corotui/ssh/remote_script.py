@@ -10,15 +10,17 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from importlib.resources import files
 from itertools import zip_longest
+from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import CommandStoppedError, CommandTimeoutError, WorkError
 from corotui.patterns import regex
@@ -32,6 +34,7 @@ CONF_SECTION = "conf"
 Other sections are decoded as UTF-8.
 """
 
+_T = TypeVar("_T")
 _SECTION_LIMIT = 1 << 20
 _KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
 _COMMENT = regex(r"^ *#.*\n", re.MULTILINE)
@@ -214,6 +217,26 @@ MISSING_SECTION = OutputSection("", None)
 def text_of(sections: Mapping[str, OutputSection], name: str) -> str:
     """Return the text of a section, or "" if the section is missing."""
     return sections.get(name, MISSING_SECTION).text
+
+
+def read_section(
+    sections: Mapping[str, OutputSection], name: str, parse: Callable[[str], _T | None]
+) -> _T | Absent | Unread:
+    """Return the value of a section whose command fails if its subject does not exist.
+
+    Use this instead of `text_of` if the value decides about a change. `parse` returns None for unexpected output.
+    """
+    section = sections.get(name, MISSING_SECTION)
+    if section.timed_out:
+        return Unread("the query timed out")
+    if not section.is_complete or section.exit_code in _KILLED:
+        return Unread("the query was cut off")
+    if section.exit_code != 0:
+        return Absent()
+    value = parse(section.text)
+    if value is None:
+        return Unread("the query printed unexpected output")
+    return value
 
 
 @dataclass(frozen=True, slots=True)

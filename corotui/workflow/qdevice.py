@@ -232,7 +232,7 @@ class Qdevice(Operations):
         """Raise WorkError unless the guard lets corosync-qdevice stop while corosync.conf has the device."""
         guard = guard_without_journal(approved, self.state.cluster.ready_commands)
         if obstacle := guard.check_device_stop(await query_ring(run.shells, self.expected_ring)):
-            raise WorkError(f"corosync-qdevice was not stopped, because {obstacle}", changed="")
+            raise WorkError(f"corosync-qdevice was not stopped, because {obstacle.reason}", changed="")
 
     async def _stop(self, run: JournaledRun) -> None:
         async with self._locked_progress(_REMOVING, (SERVICE,)):

@@ -6,8 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.reading import Unread
 from corotui.engine.approve.harms import Accepted, Harm, HarmKind
 from corotui.engine.guard import Direction, Guard, GuardedStep
+from corotui.engine.obstacle import Ground, StepObstacle
 from corotui.engine.step_effect import LiveCluster, StepEffect
 from corotui.errors import RefusedError
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
@@ -25,6 +27,7 @@ DATA_LOSS = Harm(HarmKind.DATA_LOSS, "db")
 UNKNOWN = Harm(HarmKind.UNKNOWN)
 QUORUM_LOSS = Harm(HarmKind.QUORUM_LOSS)
 NOTHING = StepEffect()
+UNREAD = Unread("the query timed out")
 MOVE = StepEffect((INTERRUPTION,), next_hosts=(("db", "node2"),), remaining_standbys=(("db", "node3"),))
 LOSS = StepEffect((DATA_LOSS,), (DataImpact("db", DataEffect.AT_RISK, "node2 is disconnected"),))
 OTHER_STOP = StepEffect(unplanned_stops=(Action(ActionKind.STOP, "ping", "node1"),))
@@ -33,16 +36,19 @@ OTHER_STOP = StepEffect(unplanned_stops=(Action(ActionKind.STOP, "ping", "node1"
 class GivenCluster(LiveCluster):
     """Answers the predictions of a step with `effects` in turn, and then with the last of them."""
 
-    def __init__(self, *effects, pending=NOTHING, unready=(), nodes=("node1",), crashed=()):
+    def __init__(self, *effects, pending=NOTHING, unready=(), nodes=("node1",), crashed=(), unread=()):
         super().__init__(None, None, nodes)
         self._effects = list(effects)
         self._pending = pending
         self._unready = unready
         self._crashed = crashed
+        self._unread = unread
         self.checked = []
 
-    async def find_fatal_start(self, nodes, *, accepts_unknown):
-        return "it has crashed" if set(nodes) & set(self._crashed) else ""
+    async def find_fatal_start(self, nodes):
+        if set(nodes) & set(self._crashed):
+            return StepObstacle(Ground.DATA, "it has crashed")
+        return UNREAD if set(nodes) & set(self._unread) else None
 
     async def predict(self, scenario, ready_commands):
         if scenario == Scenario():
@@ -51,11 +57,11 @@ class GivenCluster(LiveCluster):
 
     async def run_ready_command(self, line, service, pacemaker_name):
         self.checked.append(pacemaker_name)
-        return "exited with status 1" if pacemaker_name in self._unready else ""
+        return "exited with status 1" if pacemaker_name in self._unready else None
 
 
 async def passes(guard: Guard, step: GuardedStep, *effects, **more) -> bool:
-    return not await guard.ask(step, GivenCluster(*effects, **more))
+    return await guard.ask(step, GivenCluster(*effects, **more)) is None
 
 
 @pytest.mark.parametrize(
@@ -80,10 +86,10 @@ async def passes(guard: Guard, step: GuardedStep, *effects, **more) -> bool:
         ((), START, OTHER_STOP, True),
         ((UNKNOWN,), STANDBY, OTHER_STOP, True),
         ((), START, LOSS, False),
-        ((INTERRUPTION,), STANDBY, None, False),
-        ((UNKNOWN,), STANDBY, None, True),
-        ((), ROLLBACK, None, True),
-        ((), START, None, True),
+        ((INTERRUPTION,), STANDBY, UNREAD, False),
+        ((UNKNOWN,), STANDBY, UNREAD, True),
+        ((), ROLLBACK, UNREAD, True),
+        ((), START, UNREAD, True),
     ],
 )
 async def test_step_passes_only_within_the_accepted_harms(accepted, step, effect, expected):
@@ -100,7 +106,7 @@ async def test_step_passes_only_within_the_accepted_harms(accepted, step, effect
     ],
 )
 async def test_step_to_which_pacemaker_cannot_react_needs_no_prediction(step, nodes):
-    assert await passes(guard_with(), step, None, pending=None, nodes=nodes)
+    assert await passes(guard_with(), step, UNREAD, pending=UNREAD, nodes=nodes)
 
 
 @pytest.mark.parametrize("effect", [MOVE, OTHER_STOP])
@@ -143,7 +149,7 @@ async def test_refused_step_cannot_be_admitted():
 )
 async def test_readiness_command_runs_on_each_node_that_takes_over(step, checked):
     cluster = GivenCluster(MOVE)
-    assert await guard_with(INTERRUPTION, db="ready").ask(step, cluster) == ""
+    assert await guard_with(INTERRUPTION, db="ready").ask(step, cluster) is None
     assert cluster.checked == checked
     for node in checked:
         assert not await passes(guard_with(INTERRUPTION, db="ready"), step, MOVE, unready=(node,))
@@ -156,7 +162,7 @@ async def test_readiness_command_does_not_run_for_a_refused_step():
 
 
 @pytest.mark.parametrize(
-    "later", [None, replace(MOVE, next_hosts=(("db", "node3"),)), replace(LOSS, next_hosts=MOVE.next_hosts)]
+    "later", [UNREAD, replace(MOVE, next_hosts=(("db", "node3"),)), replace(LOSS, next_hosts=MOVE.next_hosts)]
 )
 async def test_step_is_predicted_again_after_readiness_commands(later):
     assert not await passes(guard_with(INTERRUPTION, db="ready"), STANDBY, MOVE, later)
@@ -164,13 +170,13 @@ async def test_step_is_predicted_again_after_readiness_commands(later):
 
 
 async def test_accepted_unknown_impact_does_not_skip_a_readiness_command():
-    assert not await passes(guard_with(UNKNOWN, db="ready"), STANDBY, None)
-    assert await passes(guard_with(UNKNOWN, db="ready"), ROLLBACK, None)
+    assert not await passes(guard_with(UNKNOWN, db="ready"), STANDBY, UNREAD)
+    assert await passes(guard_with(UNKNOWN, db="ready"), ROLLBACK, UNREAD)
 
 
 async def test_unpredictable_start_is_refused_if_it_may_need_a_readiness_command():
-    assert not await passes(guard_with(INTERRUPTION, db="ready"), START, None)
-    assert await passes(guard_with(db="ready"), START, None)
+    assert not await passes(guard_with(INTERRUPTION, db="ready"), START, UNREAD)
+    assert await passes(guard_with(db="ready"), START, UNREAD)
 
 
 @pytest.mark.parametrize(
@@ -191,7 +197,7 @@ def test_stop_of_corosync_that_costs_quorum_must_be_accepted(accepted, needs_quo
 
 
 def test_stop_of_corosync_that_keeps_quorum_passes():
-    assert guard_with().check_corosync_stop(healthy(), ["node1"], needs_quorum=True) == ""
+    assert guard_with().check_corosync_stop(healthy(), ["node1"], needs_quorum=True) is None
 
 
 @pytest.mark.parametrize(("leaving", "expected"), [((), True), (("node3",), False)])
@@ -218,3 +224,20 @@ async def test_start_on_crashed_data_is_refused_unless_resources_are_unmanaged(n
     assert not await passes(guard_with(), START, NOTHING, nodes=nodes, crashed=("node1",))
     assert await passes(guard_with(), START, NOTHING, nodes=nodes, crashed=("node3",))
     assert await passes(guard_with(), replace(START, is_unmanaged=True), NOTHING, nodes=nodes, crashed=("node1",))
+
+
+@pytest.mark.parametrize(
+    ("accepted", "more", "ground"),
+    [
+        ((), {"unread": ("node1",)}, Ground.UNREAD),
+        ((UNKNOWN,), {"unread": ("node1",)}, None),
+        ((UNKNOWN,), {"crashed": ("node1",)}, Ground.DATA),
+    ],
+)
+async def test_flag_for_an_unknown_impact_covers_unread_data_but_not_crashed_data(accepted, more, ground) -> None:
+    obstacle = await guard_with(*accepted).ask(START, GivenCluster(NOTHING, **more))
+    assert (obstacle and obstacle.ground) is ground
+
+
+async def test_unread_pending_actions_excuse_no_harm() -> None:
+    assert not await passes(guard_with(), STANDBY, MOVE, pending=UNREAD)

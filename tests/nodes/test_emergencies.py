@@ -1,8 +1,11 @@
-"""The doctor's emergency steps on real nodes: a cut between two sites, and the printed copy of PostgreSQL."""
+"""The doctor's emergency steps on real nodes: splits, and the repairs of PostgreSQL."""
 
 from __future__ import annotations
 
 import json
+import os
+import socket
+import subprocess
 import time
 from dataclasses import replace
 
@@ -11,11 +14,17 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.practice import Shape, execute
 from corotui.ssh.fanout import Shells
+from corotui.stack.replication.client import Reply
+from corotui.stack.replication.comparison import compare_copies
 from corotui.stack.replication.layout import copy_obstacle, query_layout
+from corotui.stack.replication.postgresql import PAF
 from corotui.stack.replication.repair import copy_commands, kept_directory, resumption_command, suspension_command
 from corotui.stack.replication.stored import Database, query_stored
-from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.cli_runner import corotui, printed_plan
+from tests.support.nodes.disasters import open_site
 from tests.support.nodes.pacemaker import running_resources
+from tests.support.nodes.postgres import virtual_address
+from tests.support.nodes.postgresql import wait_until
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import inside
 from tests.support.nodes.shells import shells_to
@@ -68,6 +77,70 @@ def test_site_that_keeps_the_vote_is_not_declared_dead_until_it_is_off(practice_
     step = await_report(practice, lambda step: step["has_alternative"])["next_step"]
     fixed = corotui("doctor", practice.directory, "--fix", step["code"], *FLAGS)
     assert running_resources(practice, near, names[size // 2 :])["db"] in names[size // 2 :], fixed.stderr
+
+
+WEB = """cibadmin --replace --scope resources --xml-text '<resources><group id="web">
+<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes id="vip-options">
+<nvpair id="vip-ip" name="ip" value="{address}"/></instance_attributes></primitive>
+<primitive id="server" class="ocf" provider="pacemaker" type="Dummy"/></group></resources>'
+crm_attribute -n no-quorum-policy -v ignore; crm_resource --wait"""
+CUT = "nft 'add table inet cut; add chain inet cut in { type filter hook input priority -10; udp dport 5405 drop; }'"
+
+
+def known_mac(address: str) -> str:
+    """Return the MAC address to which this machine, as a client, sends the packets for an address."""
+    socket.create_connection((address, 22), timeout=5).close()
+    return json.loads(subprocess.check_output(["ip", "-j", "neigh", "show", address]))[0]["lladdr"]
+
+
+def test_split_without_fencing_ends_with_the_clients_on_the_remaining_node(practice_factory):
+    practice = practice_factory(nodes=2, bare=False, pacemaker=True, bmc=True)
+    assert corotui("apply", practice.directory, "--yes").returncode == 0
+    running_resources(practice, "node1", ["node1", "node2"])
+    address = virtual_address(practice)
+    inside(practice, "node1", WEB.format(address=address))
+    first = known_mac(address)
+    keeper = next(node.name for node in practice.nodes if known_mac(node.host) == first)
+    other = next(node.name for node in practice.nodes if node.name != keeper)
+    inside(practice, other, CUT)
+    wait_until(lambda: known_mac(address) != first, "the second Pacemaker to announce the address")
+
+    report = await_report(practice, lambda step: step["code"] == "split-brain")
+    assert "active-twice" in [reason["kind"] for reason in report["health"]["reasons"]]
+    assert "address-twice" not in [finding["code"] for finding in report["findings"]]
+    time.sleep(2)  # the agent repeats its announcement for a second
+    stop = corotui("stop", practice.directory, other, "--allow-pacemaker", "--allow-quorum-loss", "--yes", "--json")
+    assert stop.returncode == 0, stop.stderr
+    assert printed_plan(stop)["impact"]["down_services"] == []
+    wait_until(lambda: known_mac(address) == first, "the announcement", limit=5)
+
+    # The remaining Pacemaker has not seen that stop. It may call the node unclean, but fences nothing.
+    inside(practice, other, "systemctl start corosync; nft delete table inet cut")
+    await_report(practice, lambda step: step["code"] == "pacemaker-stopped")
+    fixed = corotui("doctor", practice.directory, "--fix", "next", "--yes", "--allow-pacemaker")
+    assert running_resources(practice, keeper, ["node1", "node2"]), fixed.stderr
+
+
+ONLY_REPLICATION = """nft -f - <<RULES
+table inet site {
+    chain input { type filter hook input priority -10; iif lo accept; tcp dport 5432 accept; drop; }
+}
+RULES"""
+
+
+@pytest.mark.timeout(900)
+def test_primary_that_still_replicates_is_not_declared_dead():
+    with open_site(f"t{os.getpid()}-life", 2, "trixie", is_synchronous=False, starts_at_boot=False) as site:
+        practice = site.practice
+        primary = site.database.primary()
+        practice_clusters.inject("bmc-silent", primary, name=practice.name)
+        inside(practice, primary, ONLY_REPLICATION)
+        step = await_report(practice, lambda step: "replicates" in step["remedies"][0]["manual"])["next_step"]
+        assert not step["has_alternative"]
+        assert corotui("doctor", practice.directory, "--fix", step["code"], *FLAGS).returncode == 4
+
+        practice_clusters.inject("node-off", primary, name=practice.name)
+        await_report(practice, lambda step: step["has_alternative"])
 
 
 PROGRAMS = "/usr/local/lib/postgresql"
@@ -175,3 +248,32 @@ async def test_resumed_replication_follows_a_later_edit_of_postgresql_conf(node)
     assert paste(node, [resumption_command((await examine(node))[1])]) == [0]
     edit("second")
     assert sql(node, PRIMARY.port, "SHOW synchronous_standby_names") == "second"
+
+
+STANDBY = """
+as pg_basebackup -h 127.0.0.1 -p 5440 -c fast -D /srv/pg/copy
+rm -r "$old"; mv /srv/pg/copy "$old"; as touch "$old/standby.signal"
+printf "port = 5441\\nprimary_conninfo = 'host=127.0.0.1 port=5440 user=postgres'\\n" >>"$old/postgresql.conf"
+"""
+CHECKPOINTS = """
+for round in 1 2 3; do as psql -h /tmp -p 5440 -c 'TRUNCATE newer' -c 'SELECT pg_switch_wal()' -c CHECKPOINT; done
+"""
+FOLLOWS = 'as pg_ctl -D "$old" -l /srv/pg/log -w start; sleep 2; as pg_ctl -D "$old" -w stop'
+
+
+@pytest.mark.parametrize("earlier", ["", FOLLOWS], ids=["new copy", "stopped standby"])
+@pytest.mark.parametrize("later", ["", CHECKPOINTS], ids=["WAL kept", "WAL removed"])
+async def test_files_and_servers_agree_whether_a_standby_can_catch_up(node, earlier, later):
+    inside(node, "node1", TWO_INSTANCES + STANDBY + earlier + later)
+    old, primary, _ = await examine(node)
+    assert compare_copies(old, primary).lacks_wal is bool(later)
+
+    start = f"cd /; runuser -u postgres -- {PROGRAMS}/pg_ctl -D '{OLD.data}' -l /srv/pg/last -w start; sleep 2"
+    assert ("has already been removed" in inside(node, "node1", f"{start}; cat /srv/pg/last")) is bool(later)
+    replies = {}
+    for name, database in (("node1", OLD), ("node2", PRIMARY)):
+        variables = PAF.variables({"bindir": PROGRAMS, "pghost": "/tmp", "pgport": database.port})
+        settings = "".join(f"{key}={value}\n" for key, value in variables.items())
+        output = inside(node, "node1", f'seconds=5; limit() {{ shift; "$@"; }}\n{settings}{PAF.script}')
+        replies[name] = Reply(tuple(output.splitlines()), 0)
+    assert PAF.evaluate("node1", "node2", replies).lacks_wal is bool(later)

@@ -7,10 +7,12 @@ from dataclasses import replace
 import pytest
 
 from tests.support.cibs import element, primitive
-from tests.support.simulation.driver import Start
+from tests.support.simulation.agents import AgentFault
+from tests.support.simulation.driver import KILLED, SINGLE, Start
 from tests.support.simulation.emergencies import Emergency, cause_emergency, run_emergency
 from tests.support.simulation.layouts import LAYOUTS
 from tests.support.simulation.node import PACEMAKER
+from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.root
 
@@ -42,6 +44,22 @@ def test_site_that_qnetd_sees_is_not_declared_dead(name: str) -> None:
     emergency = follow_safely(name)
     assert not emergency.report["next_step"]["has_alternative"]
     assert emergency.cluster.hosts("db") == ["node1"]
+
+
+@pytest.mark.parametrize("query", ["", "/replication@node2", "/fetch-cib@node2"])
+def test_primary_that_still_replicates_is_not_declared_dead(query: str) -> None:
+    emergency = follow_safely(f"two-node/cut-except-replication:node1{query}")
+    assert emergency.cluster.hosts("db") == ["node1"]
+
+
+def test_unclean_node_is_started_instead_of_awaited_if_fencing_is_disabled() -> None:
+    emergency = follow_safely("unfenced-pair/crashes:node1")
+    assert emergency.ending == "up, next: nothing"
+
+
+@pytest.mark.parametrize("name", ["trio/crashes:node2+node3", "four/crashes:node4,crashes:node3,dies:node2"])
+def test_nodes_that_return_to_a_survivor_without_quorum_restore_the_service(name: str) -> None:
+    assert follow_safely(name).cluster.hosts("db")
 
 
 def test_fix_is_refused_if_the_node_answers_after_the_diagnosis(tmp_path) -> None:
@@ -92,3 +110,26 @@ def test_return_of_a_pinned_resource_moves_no_service_to_an_unready_node(start: 
     driver.accept(f"{command} node1", code=1)
     driver.settle()
     assert driver.cluster.hosts("db") in (["node2"], ["node3"])
+
+
+def test_rollback_of_a_start_needs_the_flag_for_the_quorum(start: Start) -> None:
+    driver = start("preferred")
+    driver.accept("stop")
+    driver.at("killed", step="start", state="done")
+    driver.accept("start", code=KILLED)
+    driver.settle()
+    assert "quorum" in driver.refusal_codes("recover", "--undo")
+
+
+def test_rollback_of_a_new_node_asks_the_guard_although_queries_fail() -> None:
+    run_safely("promotable/member-add/replication-queries-fail@71,queries-fail@93/recover+2/colleague/harmless")
+
+
+def test_ban_that_keeps_a_failed_resource_down_is_cleared_before_the_repair(start: Start) -> None:
+    driver = start(replace(SINGLE, size=2))
+    driver.cluster.pacemaker.faults.append(AgentFault("start", "node2", is_lasting=True))
+    driver.as_colleague("crm_resource", "--ban", "--resource=db", "--node=node1")
+    driver.settle()
+    assert driver.cluster.hosts("db") == []
+    driver.accept("doctor --fix next")
+    assert driver.cluster.hosts("db") == ["node1"]

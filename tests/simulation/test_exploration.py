@@ -95,7 +95,7 @@ def skip_guard(patch: pytest.MonkeyPatch) -> None:
 
 
 def skip_readiness_commands(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(LiveCluster, "run_ready_command", AsyncMock(return_value=""))
+    patch.setattr(LiveCluster, "run_ready_command", AsyncMock(return_value=None))
 
 
 def ignore_hanging_writes(patch: pytest.MonkeyPatch) -> None:

@@ -14,10 +14,6 @@ RISKS = {
         {"service held down", "missing outage"},
     ),
     100067: ("group/qdevice/killed@86,node-dies:node2@between/forget+2/harmless", {"leftover stopped"}),
-    100161: (
-        "preferred/start-all/killed@34,resource-crashes:node1@between/undo+30/colleague/first",
-        {"quorum loss without its flag"},
-    ),
     100507: ("unfenced/link/node-crashes:node3@22,killed@38/recover+2/first", {"leftover staged file"}),
     200817: (
         "unfenced/member-remove/node-crashes:node2@41,colleague-moves:node2@54/recover+2/colleague/first",
@@ -51,10 +47,6 @@ RISKS = {
     203964: (
         "maintenance/stop/killed@34,colleague-ends-maintenance@between/recover+30/colleague/first",
         {"missing outage"},
-    ),
-    203972: (
-        "promotable/member-add/replication-queries-fail@71,queries-fail@93/recover+2/colleague/harmless",
-        {"unguarded step"},
     ),
     204203: (
         "preferred/member-remove/killed@41,becomes-unready:node1@between/undo+30/colleague",

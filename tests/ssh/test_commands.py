@@ -116,6 +116,13 @@ async def test_command_that_does_not_start_reports_the_cause(
         await node().run("true", privileged=True)
 
 
+async def test_node_that_falls_silent_is_not_blamed_on_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("corotui.ssh.commands.START_TIMEOUT", 0.1)
+    with pytest.raises(NodeUnreachableError) as raised:
+        await Node(b"", hangs=True).run("true", privileged=True)
+    assert raised.value.stage == "run"
+
+
 async def test_password_prompt_pauses_the_start_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     class Slow(Operator):
         async def sudo_password(

@@ -28,6 +28,7 @@ from corotui.engine.observe.history_check import History, history_differences, n
 from corotui.engine.observe.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError
+from corotui.engine.obstacle import StepObstacle
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.expectation import Difference, DifferenceKind, placement_differences
 from corotui.engine.predict.sample import Sample
@@ -79,7 +80,7 @@ class ActionRun:
         self._release_now = asyncio.Event()
         self._applied_at = math.inf
         self._is_past_abort = False
-        self.obstacle = ""
+        self.obstacle: StepObstacle | None = None
         """Why the guard has refused the action."""
 
     @property

@@ -64,6 +64,8 @@ class ServiceChange:
     """The nodes that will be cluster members after the start, stop or restart."""
     quorate: bool
     """True if the cluster will have quorum after the start, stop or restart."""
+    announces: tuple[tuple[str, str], ...] = ()
+    """Each node with an address resource that it announces after the stop of another partition."""
 
 
 @dataclass(frozen=True, slots=True)

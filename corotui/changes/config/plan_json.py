@@ -65,9 +65,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
     "proxmox": lambda steps: steps and decode(ProxmoxSteps, steps),
     "service_action": ServiceAction,
-    "service_change": lambda change: (
-        change and ServiceChange(**{**change, "nodes": tuple(change["nodes"]), "present": tuple(change["present"])})
-    ),
+    "service_change": lambda change: change and _service_change(change),
     "service_manager": ServiceManager,
     "unapplied_before": tuple,
 }
@@ -122,3 +120,9 @@ def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON 
             next_step="Run `corotui recover` with that version, or run `corotui recover --forget` to close the "
             "rollout without changing the nodes.",
         ) from error
+
+
+def _service_change(change: Mapping[str, Any]) -> ServiceChange:  # Any: JSON
+    announces = tuple((node, resource) for node, resource in change.get("announces", ()))
+    nodes = tuple(change["nodes"])
+    return ServiceChange(change["title"], change["verb"], nodes, tuple(change["present"]), change["quorate"], announces)

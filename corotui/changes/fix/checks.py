@@ -23,7 +23,7 @@ from corotui.monitor.resources import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes
-from corotui.stack.replication.stored import StoredData, query_stored
+from corotui.stack.replication.stored import UnreadData, query_stored, read_copies, unread_copies
 
 _DIAGNOSE_AGAIN = "Run `corotui doctor` again."
 _POWER_LIMIT = 20.0
@@ -57,9 +57,11 @@ async def check_remedies(
     if not (dead or released or rebuilds):
         return FixChecks()
     stack = stack_of(situation.inputs.snapshots)
-    stored = await query_stored(shells, assumed.databases, assumed.all_names)
+    readings = await query_stored(shells, assumed.databases, assumed.all_names)
+    stored = read_copies(readings)
     problems = list(data_problems(stored, promoted_nodes(stack.status)))
-    refusals = [*_refuse_releases(released, stored, problems), *_refuse_rebuilds(rebuilds, problems, assumed)]
+    refusals = list(_refuse_releases(released, unread_copies(readings), problems))
+    refusals += _refuse_rebuilds(rebuilds, problems, assumed)
     data = [
         DataImpact(remedy.rebuilds, DataEffect.UNKNOWN, f"the rebuild may delete writes that only {remedy.node} has")
         for remedy in rebuilds
@@ -80,7 +82,7 @@ def nodes_of(remedies: Sequence[Remedy], change: PacemakerChange) -> tuple[str, 
 
 
 def _refuse_releases(
-    nodes: Sequence[str], stored: Sequence[StoredData], problems: Sequence[DataProblem]
+    nodes: Sequence[str], unread: Sequence[UnreadData], problems: Sequence[DataProblem]
 ) -> Iterator[Refusal]:
     """A hold may end only if the data is known to be usable."""
     for problem in problems:
@@ -90,10 +92,9 @@ def _refuse_releases(
             yield refuse_fatal_start(problem)
         elif problem.data.node in problem.data.database.held_nodes:
             yield Refusal(CHECK_FAILED, f"{problem.reason}.", next_step=_DIAGNOSE_AGAIN)
-    for data in stored:
-        if data.node in nodes and data.node in data.database.held_nodes and not data.is_answered:
-            what = f"The query of the data of {data.database.resource} on {data.node} has failed."
-            yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
+    for data in unread:
+        if data.node in nodes and data.node in data.database.held_nodes:
+            yield Refusal(CHECK_FAILED, f"The hold must stay, because {data.describe()}.", next_step=_DIAGNOSE_AGAIN)
 
 
 def _refuse_rebuilds(

@@ -42,12 +42,17 @@ def new_symptoms(before: Sequence[Finding], after: Sequence[Finding]) -> list[Fi
 
 
 def _remains(old: Finding, new: Finding) -> bool:
-    """A hold only prepares a repair. It has worked if the finding now offers another step."""
-    return _is_same(old, new) and (_offers_hold(new) or not _offers_hold(old))
+    if not _is_same(old, new):
+        return False
+    if _offers(old, PacemakerChange.HOLD):  # it only prepares a repair, and has worked if another step follows
+        return _offers(new, PacemakerChange.HOLD)
+    if _offers(old, PacemakerChange.CLEAR_BANS) and old.severity is Severity.ERROR:  # a failure elsewhere may stay
+        return new.severity is Severity.ERROR
+    return True
 
 
-def _offers_hold(finding: Finding) -> bool:
-    return any(remedy.pacemaker_change is PacemakerChange.HOLD for remedy in finding.remedies)
+def _offers(finding: Finding, change: PacemakerChange) -> bool:
+    return any(remedy.pacemaker_change is change for remedy in finding.remedies)
 
 
 def _is_same(old: Finding, new: Finding) -> bool:

@@ -65,4 +65,4 @@ async def require_quorum_without(run: RebootRun, node: str) -> None:
     if missing:
         raise SurpriseError(f"{node} was not stopped, because {format_list(missing)} left or did not respond")
     if obstacle := run.guard.check_corosync_stop(ring, [node], needs_quorum=True):
-        raise SurpriseError(f"{node} was not stopped, to protect quorum ({obstacle})")
+        raise SurpriseError(f"{node} was not stopped, to protect quorum ({obstacle.reason})")

@@ -55,7 +55,7 @@ class StackDeparture:
         async with run.step(RebootStep.STOP, self._node) as step:
             stop = GuardedStep(Scenario(stopping=(self._cycle.pacemaker_name,)))
             if self._cycle.pacemaker_name and (obstacle := await run.guard.ask(stop, run.live())):
-                raise SurpriseError(f"{self._node} was not stopped, because {obstacle}")
+                raise SurpriseError(f"{self._node} was not stopped, because {obstacle.reason}")
             await require_quorum_without(run, self._node)
             await self._system.read_state()
             run.update(self._node, is_stopped=True)

@@ -150,8 +150,10 @@ class StandbyDrain:
         return obstacle
 
     async def _check(self, step: GuardedStep, now: Outlook | None) -> str:
+        """Return what a wait shows. Only the clearance that this keeps can allow the step."""
         self._clearance = await self._run.guard.check(step, self._run.live(now))
-        return self._clearance.obstacle
+        obstacle = self._clearance.obstacle
+        return "" if obstacle is None else obstacle.reason
 
     async def empty(self) -> str:
         run = self._run
@@ -177,8 +179,8 @@ class StandbyDrain:
         run = self._run
         clearance = self._clearance or await run.guard.check(GuardedStep(scenario), run.live())
         self._clearance = None
-        if clearance.obstacle:
-            raise WorkError(f"The standby was not set, because {clearance.obstacle}", changed="")
+        if clearance.obstacle is not None:
+            raise WorkError(f"The standby was not set, because {clearance.obstacle.reason}", changed="")
         run.guard.admit(clearance)
         run.update(self._cycle.node, is_drained=True)
         now = self._last or await self._observe(Scenario())

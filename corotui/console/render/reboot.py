@@ -10,7 +10,7 @@ from corotui.cluster.phrasing import format_count, format_duration, format_wait
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, spread
 from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.model import Trouble
-from corotui.monitor.overview.nodes import NodeCondition
+from corotui.monitor.overview.nodes import UNFENCED, NodeCondition
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED, CHANGE_RUNNING
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 
@@ -25,7 +25,7 @@ _ACTIVITIES = {
     "resume": "{} is resuming",
 }
 _MOVING_STEPS = ("drain", "resume")
-_UNPLANNED_CONDITIONS = (NodeCondition.FENCING, NodeCondition.UNCLEAN, NodeCondition.HUNG, NodeCondition.SEPARATE)
+_UNPLANNED_CONDITIONS = (*UNFENCED, NodeCondition.HUNG, NodeCondition.SEPARATE)
 _UNPLANNED_FINDINGS = ("node-unclean", "daemon-hung", "resource-failed")
 _NODE_TROUBLES = (HealthKind.MEMBERSHIP, HealthKind.NODE_OFFLINE, HealthKind.NO_SSH)
 _SIDE_EFFECTS = (HealthKind.SERVICE_PARTIAL, HealthKind.INSTANCE_MISSING, HealthKind.PMXCFS, HealthKind.OTHER)

@@ -29,7 +29,7 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.running_conf import has_complete_cmap
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import File, Interface, IpAddress
-from corotui.stack.replication.stored import StoredData
+from corotui.stack.replication.stored import StoredData, UnreadData
 
 
 def affected_nodes(finding: Finding) -> set[str]:
@@ -79,6 +79,11 @@ class DiagnosisContext:
     def stored(self) -> tuple[StoredData, ...]:
         """What the files of the databases show, on all nodes."""
         return tuple(data for node in self.nodes for data in node.stored)
+
+    @property
+    def unread_data(self) -> tuple[UnreadData, ...]:
+        """The databases whose files could not be read on a reachable node."""
+        return tuple(data for node in self.nodes for data in node.unread_data)
 
     def node(self, name: str) -> NodeEvidence | None:
         """Return the evidence from the named node, or None if the name is unknown."""

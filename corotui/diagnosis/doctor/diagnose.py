@@ -306,7 +306,8 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     for cause in _CAUSES:
         current = replace(context, found=tuple(finding for finding, _ in found))
         found += [(finding, cause) for finding in cause.check(current) if not _is_duplicate(finding, current.found)]
-    distinct = [placement.with_address_owner(context, finding) for finding in _without_symptoms(found)]
+    distinct = [finding for finding in _without_symptoms(found) if not placement.is_address_of_split(context, finding)]
+    distinct = [placement.with_address_owner(context, finding) for finding in distinct]
     ranked = pacemaker.in_causal_order(context, sorted(distinct, key=_rank))
     ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
     ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]

@@ -25,7 +25,7 @@ from corotui.stack.facts.model import IpAddress, NodeFacts
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.replication.stored import StoredData
+from corotui.stack.replication.stored import StoredData, UnreadData
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +123,8 @@ class NodeEvidence:
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
     stored: tuple[StoredData, ...] = ()
     """What the files of the node's databases show."""
+    unread_data: tuple[UnreadData, ...] = ()
+    """The databases whose files could not be read."""
     life_probes: LifeProbes | None = None
     """The attempts to reach this node in other ways, if the cluster waits for it."""
     daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

@@ -39,13 +39,14 @@ from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import RingEvent
 from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.monitor.qdevice import QdeviceReport
+from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.replication.layout import query_layout
 from corotui.stack.replication.repair import DataDamage
-from corotui.stack.replication.stored import Database, databases_of, query_stored
+from corotui.stack.replication.stored import Database, databases_of, query_stored, read_copies, unread_copies
 
 _SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
 _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
@@ -180,12 +181,14 @@ async def _with_stored_data(
         cibs = [copy.config for copy in (await on_nodes(shells.for_nodes(stopped), fetch_cib)).ok.values()]
     cib = max(cibs, key=lambda item: item.version, default=Cib())
     names = {node.name: cib.node_names.get(context.node_ids.get(node.name, 0), node.name) for node in usable}
-    stored = await query_stored(shells, databases_of(cib), names)
-    if not stored:
+    readings = await query_stored(shells, databases_of(cib), names)
+    if not readings:
         return nodes
-    return tuple(
-        replace(node, stored=tuple(data for data in stored if data.node == names.get(node.name))) for node in nodes
-    )
+    completed = []
+    for node in nodes:
+        own = [data for data in readings if data.node == names.get(node.name)]
+        completed.append(replace(node, stored=read_copies(own), unread_data=unread_copies(own)))
+    return tuple(completed)
 
 
 async def _with_layouts(shells: Shells, context: DiagnosisContext) -> tuple[NodeEvidence, ...]:
@@ -221,10 +224,13 @@ async def _with_life_probes(
     addresses = {name: list(links.get(context.node_ids.get(name, 0), {}).values()) for name in missing}
     state = next((node.pacemaker for node in nodes if node.pacemaker), None)
     names = pacemaker_names(context)
-    probes = await probe_missing(addresses, shells, names, state, _POWER_LIMIT)
-    qnetd = None
-    if query_qnetd is not None and not any(node.qnetd for node in nodes):
-        qnetd = await query_qnetd_of(context.ring.nodes, query_qnetd)
+
+    async def query_host() -> QnetdReport | None:
+        if query_qnetd is None or any(node.qnetd for node in nodes):
+            return None
+        return await query_qnetd_of(context.ring.nodes, query_qnetd)
+
+    probes, qnetd = await asyncio.gather(probe_missing(addresses, shells, names, state, _POWER_LIMIT), query_host())
     first = next(node for node in nodes if node.is_running)
     completed = []
     for node in nodes:

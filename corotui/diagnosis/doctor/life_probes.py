@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
-from corotui.errors import AuthenticationError, CommandTimeoutError, HostKeyError, NodeUnreachableError
+from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
+from corotui.errors import AuthenticationError, CommandTimeoutError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor import qdevice
-from corotui.monitor.liveness import LifeProbes
+from corotui.monitor.liveness import LifeProbes, PowerAnswer
 from corotui.monitor.model import NodeView
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
@@ -17,10 +20,13 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.query import fetch_cib
-from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.devices import configured_devices
 from corotui.stack.power.matrix import PowerState
 from corotui.stack.power.query import query_one_target
+from corotui.stack.replication.client import ReplicationPeers
+from corotui.stack.replication.query import query_connections
 
 QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
 """A function that examines a qnetd host. Its arguments are the host and the cluster name."""
@@ -42,21 +48,23 @@ async def probe_missing(
 ) -> dict[str, LifeProbes]:
     """Return the probes of each node in `addresses`. `power_limit` is the time for a fence device, in seconds."""
     askers = shells.for_nodes(name for name in shells.ok if name not in addresses)
-    logins, answered, power = await asyncio.gather(
+    names = {name: name for name in addresses} | dict(pacemaker_names)
+    logins, answered, probes = await asyncio.gather(
         on_nodes(shells.for_nodes(addresses), _try_ssh),
         _ping(askers, [address for own in addresses.values() for address in own]),
-        _query_power(list(addresses), askers, pacemaker_names, state, power_limit),
+        _probe_through_pacemaker(list(addresses), askers, names, state, power_limit),
     )
-    probes = {}
     for name, own in addresses.items():
         error = logins.errors.get(name)
-        probes[name] = LifeProbes(
+        found = replace(
+            probes[name],
             answers_ssh=name in logins.ok or isinstance(error, AuthenticationError | HostKeyError),
             refuses_ssh=isinstance(error, NodeUnreachableError) and error.is_refused,
-            pinged_address=next((address for address in own if address in (answered or ())), ""),
-            has_ping_failed=answered is None,
-            is_powered=power.get(name, {}),
         )
+        if isinstance(answered, Unread):
+            probes[name] = replace(found, unread=(answered, *found.unread))
+        else:
+            probes[name] = replace(found, pinged_address=next(filter(answered.__contains__, own), ""))
     return probes
 
 
@@ -66,42 +74,88 @@ async def _try_ssh(shell: Shell) -> None:
         await shell.run("true", timeout=_SSH_LIMIT)
 
 
-async def _ping(askers: Shells, addresses: Sequence[str]) -> set[str] | None:
-    """Return the addresses that answer one of the nodes, or None if no node could try."""
+async def _ping(askers: Shells, addresses: Sequence[str]) -> set[str] | Unread:
+    """Return the addresses that answer one of the nodes."""
     if not addresses:
         return set()
     results = await on_nodes(askers, lambda shell: _PING.run(shell, *addresses))
     finished = [result for result in results.ok.values() if result.ok]
     if not finished:
-        return None
+        return Unread("no node could send it a ping")
     return {address for result in finished for address in result.text.split()}
 
 
+async def _probe_through_pacemaker(
+    missing: Sequence[str], askers: Shells, names: Mapping[str, str], state: Pacemaker | None, power_limit: float
+) -> dict[str, LifeProbes]:
+    """Return what the fence devices and the replicated services of Pacemaker's configuration show."""
+    if state is None or state.standing is PacemakerStatus.UNUSED:
+        return dict.fromkeys(missing, LifeProbes())
+    cib = await _fetch_any_cib(askers)
+    if isinstance(cib, Unread):
+        return dict.fromkeys(missing, LifeProbes(unread=(cib,)))
+    resources = [resource for resource in state.service_resources if resource.is_clone]
+    powers, replications = await asyncio.gather(
+        gather_or_raise([_query_power(name, askers, names, state, cib, power_limit) for name in missing]),
+        gather_or_raise([_query_replication(resource, askers, names, cib) for resource in resources]),
+    )
+    unread = tuple(answer for replication in replications for answer in replication.unread)
+    probes = {}
+    for name, power in zip(missing, powers, strict=True):
+        replicating = [replication.resource.name for replication in replications if replication.reaches(names[name])]
+        probes[name] = LifeProbes(power=power, replicating=next(iter(replicating), ""), unread=unread)
+    return probes
+
+
+async def _fetch_any_cib(askers: Shells) -> CibCopy | Unread:
+    for shell in askers.ok.values():
+        with suppress(CorotuiError):
+            return await fetch_cib(shell)
+    return Unread("Pacemaker's configuration, which has its fence devices, could not be read")
+
+
 async def _query_power(
-    names: Sequence[str], askers: Shells, pacemaker_names: Mapping[str, str], state: Pacemaker | None, limit: float
-) -> dict[str, dict[str, bool | None]]:
-    if state is None:
-        return {}
-    copies = (await on_nodes(askers, fetch_cib)).ok.values()
-    copy: CibCopy | None = next(iter(copies), None)
-    if copy is None:
-        return {}
+    name: str, askers: Shells, names: Mapping[str, str], state: Pacemaker, cib: CibCopy, limit: float
+) -> dict[str, PowerAnswer]:
     # `status` of fence_sbd and fence_scsi answers "on" for a clear slot or a registered key, also after a power cut.
-    devices = [device for device in configured_devices(copy, state) if device.settings.config.switches_power]
-    nodes = {name: name for name in names} | dict(pacemaker_names)
-    queries = [query_one_target(askers, nodes, devices, copy.config, name, limit) for name in names]
-    power: dict[str, dict[str, bool | None]] = {}
-    for name, cells in zip(names, await gather_or_raise(queries), strict=True):
-        answers: dict[str, bool | None] = {
-            device.name: None for device in devices if device.settings.config.lists(nodes[name])
-        }
-        for cell in cells:
-            if cell.state is PowerState.ON:
-                answers[cell.device] = True
-            elif cell.state is PowerState.OFF and not answers.get(cell.device):
-                answers[cell.device] = False
-        power[name] = answers
-    return power
+    devices = [device for device in configured_devices(cib, state) if device.settings.config.switches_power]
+    answers = {device.name: PowerAnswer.NONE for device in devices if device.settings.config.lists(names[name])}
+    cells = await query_one_target(askers, names, devices, cib.config, name, limit)
+    answers |= {cell.device: PowerAnswer.OFF for cell in cells if cell.state is PowerState.OFF}
+    # If the nodes get different answers, "on" wins.
+    answers |= {cell.device: PowerAnswer.ON for cell in cells if cell.state is PowerState.ON}
+    return answers
+
+
+@dataclass(frozen=True, slots=True)
+class _Replication:
+    """What the reachable instances of one resource report."""
+
+    resource: Resource
+    answers: Sequence[ReplicationPeers]
+    unread: Sequence[Unread]
+
+    def reaches(self, node: str) -> bool:
+        """True if one of the instances is connected to that on a missing node."""
+        if any(peer.lower() == node.lower() for answer in self.answers for peer in answer.peers):
+            return True
+        if self.unread or any(answer.is_primary for answer in self.answers):
+            return False
+        # A standby knows only an address of its primary, so Pacemaker's record decides which missing node that is.
+        may_be_primary = node in self.resource.promoted or not self.resource.promoted
+        return may_be_primary and any(answer.follows_primary for answer in self.answers)
+
+
+async def _query_replication(
+    resource: Resource, askers: Shells, names: Mapping[str, str], cib: CibCopy
+) -> _Replication:
+    hosts = [shell for name, shell in askers.ok.items() if names.get(name, name) in resource.nodes]
+    answers = await gather_or_raise([query_connections(resource, cib, shell) for shell in hosts])
+    return _Replication(
+        resource,
+        [answer for answer in answers if isinstance(answer, ReplicationPeers)],
+        [answer for answer in answers if isinstance(answer, Unread)],
+    )
 
 
 async def query_devices(shells: Shells, views: Iterable[NodeView]) -> list[QdeviceReport]:

@@ -29,8 +29,9 @@ from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.resource_findings import WRITES_BLOCKED
-from corotui.monitor.resources import STOPPED, UNCLEAN
+from corotui.monitor.resources import RUNS_TWICE, STOPPED, UNCLEAN
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import ServiceState
@@ -53,6 +54,8 @@ class _Urgency(IntEnum):
     SPLIT = auto()
     """The missing nodes may be running. Other errors, such as a failed fencing, are then only its effects."""
     ERROR = auto()
+    UNEXPLAINED_OUTAGE = auto()
+    """Any other error may be its cause."""
     MISSING_NODES = auto()
     """The cluster waits for nodes that only physical work can bring back."""
     PROTECTION = auto()
@@ -70,12 +73,13 @@ class _Urgency(IntEnum):
 _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
 """The steps that are right whatever Pacemaker is doing."""
 _URGENCIES = {
-    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
+    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE), _Urgency.HARM),
+    **dict.fromkeys((CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
     **dict.fromkeys((DataDamage.CRASHED, DataDamage.LOCKED, data.STOP_OUTDATED), _Urgency.RECOVERY),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
-    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED), _Urgency.COPY),
+    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
     **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
     WRITES_BLOCKED: _Urgency.WRITES,
@@ -90,7 +94,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     """Return the outage and the next step."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     view = pacemaker_view(context)
-    outage = " ".join((*_lacks(context, state), *_blockers(context, state, view)))
+    outage = " ".join((*_splits(state, findings), *_lacks(context, state), *_blockers(context, state, view)))
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
@@ -127,9 +131,17 @@ def _urgency(finding: Finding, *, is_forced: bool, may_be_split: bool) -> _Urgen
         return _Urgency.SPLIT
     if finding.code in _URGENCIES:
         return _URGENCIES[finding.code]
+    if finding.severity is Severity.ERROR and finding.code.startswith("resource-") and not finding.certain:
+        return _Urgency.UNEXPLAINED_OUTAGE
     if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
         return _Urgency.ERROR
     return _Urgency.WARNING
+
+
+def _splits(state: Pacemaker | None, findings: Sequence[Finding]) -> Iterator[str]:
+    """Yield the services that several partitions run, unless the first finding is about just that."""
+    if state is not None and not any(finding.code == RUNS_TWICE for finding in findings[:1]):
+        yield from describe_splits(state)
 
 
 def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
@@ -142,7 +154,9 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
         is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
-        if service.misplaced:
+        if service.main.elsewhere and not service.main.is_split:
+            yield f"{service.name} runs on {format_list(service.main.elsewhere, most=2)}, in another partition."
+        elif service.misplaced:
             yield f"The address of {service.name} does not lead to its primary."
         elif service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
             yield f"{service.name} has no primary{where}."
@@ -167,7 +181,7 @@ def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: Pacemake
     pending = view.cib.pending if view else ()
     if not state.quorate and state.no_quorum_policy != "ignore":
         yield "Pacemaker is waiting for quorum."
-    elif unclean:
+    elif unclean and state.fences:
         yield f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
     elif pending and state.problems:
         yield f"Pacemaker is waiting for the {pending[0].task} of {pending[0].resource} on {pending[0].node}."
@@ -194,7 +208,7 @@ def _progress(
     if view is None or not state.quorate:
         return ""
     if unclean := [node.name for node in state.nodes if node.unclean]:
-        can_succeed = not any(fencing_obstacle(view, name) for name in unclean)
+        can_succeed = all(view.will_fence(name) and not fencing_obstacle(view, name) for name in unclean)
         return f"the fencing of {format_list(unclean, most=4)}" if can_succeed else ""
     has_planned = any(not action.is_blocked for action in view.scheduler.actions)
     if state.in_transition or (has_planned and not state.maintenance):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import field
 from enum import StrEnum
 
@@ -89,6 +89,25 @@ class Stack:
         states = [node.status for node in self.nodes.values() if node.status is not None]
         known = [status for status in states if status.standing is PacemakerStatus.KNOWN]
         return max(known, key=lambda status: status.quorate, default=None)
+
+    def remaining_partition(self, stopped: Collection[str]) -> Pacemaker | None:
+        """Return the state of another Pacemaker, if the stop of these nodes ends whole partitions and only those."""
+        names = {self.of(name).pacemaker_name for name in stopped}
+        remaining = []
+        ends_partition = False
+        for node in self.nodes.values():
+            if node.status is None or node.status.standing is not PacemakerStatus.KNOWN:
+                continue
+            online = {member.name for member in node.status.members if member.online}
+            if online.isdisjoint(names):
+                remaining.append(node.status)
+            elif online <= names:
+                ends_partition = True
+            else:
+                return None
+        if not ends_partition:
+            return None
+        return max(remaining, key=lambda status: status.quorate, default=None)
 
     @property
     def sbd(self) -> dict[str, Sbd]:

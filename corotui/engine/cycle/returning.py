@@ -155,7 +155,8 @@ class ReturningNode:
         if await service.runs_pacemaker(NodePlan(self._node), self._shell):
             return ""  # the boot has started it
         step = GuardedStep(Scenario(starting=(self._cycle.pacemaker_name,)), Direction.RETURN)
-        return await self._run.guard.ask(step, self._run.live(without=self._node))
+        obstacle = await self._run.guard.ask(step, self._run.live(without=self._node))
+        return "" if obstacle is None else obstacle.reason
 
     async def _find_fencing(self) -> str:
         """Return the fencing that a start of Pacemaker would cause, and that the approved plan does not have."""

@@ -141,8 +141,11 @@ async def stop_pacemaker(shell: Shell) -> None:
 
 
 async def runs_pacemaker(_: NodePlan, shell: Shell) -> bool:
-    """True if Pacemaker is running on the node."""
-    return (await _RUNS_PACEMAKER.run(shell)).ok
+    """True if Pacemaker is running on the node. Raises the errors of `Shell.run`, and CommandError."""
+    result = await _RUNS_PACEMAKER.run(shell)
+    if result.exit_code != 1:
+        result.expect()
+    return result.ok
 
 
 async def require_no_lockspaces(_: NodePlan, shell: Shell) -> None:

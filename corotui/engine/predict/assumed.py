@@ -26,7 +26,7 @@ def assumptions_of(impact: Impact, context: ChangeContext) -> Assumptions:
         resets=frozenset((*(reset.node for reset in impact.resets), *context.killed)),
     )
     stack = stack_of(context.snapshots)
-    status = stack.status
+    status = stack.remaining_partition(impact.stopped) or stack.status
     # In maintenance mode, Pacemaker stops nothing, so a crashed instance cannot get its node fenced.
     if stack.cib is not None and not (status and status.maintenance):
         assumed = replace(assumed, databases=databases_of(stack.cib))

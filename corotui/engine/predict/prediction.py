@@ -115,6 +115,8 @@ class Predictor:
             )
 
         candidates = self._running or self.context.pacemaker_starts
+        if stack_of(self.context.snapshots).remaining_partition(self.impact.stopped):  # it would not notice the stop
+            candidates = [name for name in candidates if name in self.impact.stopped] or candidates
         stacks = {name: self.context.snapshots[name].stack for name in candidates if name in self.context.snapshots}
         configured = [
             name

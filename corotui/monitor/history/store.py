@@ -25,7 +25,7 @@ from corotui.cluster.finding import Severity
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
-from corotui.monitor.event_kinds import FROM_LOGS, EventFields, EventKind, EventSource
+from corotui.monitor.event_kinds import DEPARTURES, FROM_LOGS, RETURNS, EventFields, EventKind, EventSource
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
@@ -515,8 +515,9 @@ def _read_or(directory: Directory, read: Callable[[HistoryReader], _T], default:
 
 
 def replication_history(directory: Directory) -> tuple[RingEvent, ...]:
-    """Return the promotions and the changes of the replication in the last week, oldest first."""
-    kinds = (EventKind.RESOURCE_PROMOTED, EventKind.REPLICATION_BROKEN, EventKind.REPLICATION_RESTORED)
+    """Return the promotions, and the changes of the replication and the members in the last week, oldest first."""
+    kinds = {EventKind.RESOURCE_PROMOTED, EventKind.REPLICATION_BROKEN, EventKind.REPLICATION_RESTORED}
+    kinds.update(DEPARTURES, RETURNS)
     return tuple(event for event in latest_events(directory, time.time() - 7 * 24 * 3600) if event.kind in kinds)
 
 

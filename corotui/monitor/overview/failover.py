@@ -19,7 +19,7 @@ _MOST = 2  # operations and predictions that are named
 def describe_failover(ring: Ring, now: float) -> str:
     """Return a sentence about a failover or a recovery in progress, or "" if there is none."""
     state = ring.pacemaker
-    unclean = [node for node in state.nodes if node.unclean] if state else []
+    unclean = [node for node in state.nodes if node.unclean] if state and state.fences else []
     if not unclean and (silent := _silent_members(ring)):
         return _awaited_members(ring, silent)
     if state is None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.monitor.model import Ring
-from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.overview.nodes import UNFENCED, NodeCondition, OverviewNode
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.redundancy import successors
 from corotui.stack.pacemaker.replica import Replica
@@ -107,7 +107,7 @@ class GridRow:
         return not is_calm or has_fail_count or bool(self.failures or self.blocked_actions or self.blocked_shutdowns)
 
 
-_SILENT = (NodeCondition.FENCING, NodeCondition.UNCLEAN, NodeCondition.LOST, NodeCondition.SEPARATE)
+_SILENT = (*UNFENCED, NodeCondition.LOST, NodeCondition.SEPARATE)
 _CELL_ORDER = list(InstanceState)
 _STATE_ORDER = list(ServiceState)
 _GUEST_STATES = {
@@ -264,6 +264,9 @@ class _Grid:
                 cell = GridCell()
             cell = replace(cell, fail_count=fail_counts.get(node, 0))
             cells[column] = min(cell, cells.get(column, cell), key=_significance)
+        for node in filter(self._columns.__contains__, resource.elsewhere):
+            state = InstanceState.PROMOTED if resource.needs_promotion else InstanceState.STARTED
+            cells[self._columns[node]] = GridCell(state)
         return cells
 
     def _active_cell(self, resource: Resource, node: str) -> GridCell:

@@ -14,6 +14,7 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode
 class NodeCondition(StrEnum):
     """The most significant state of a node, from worst to best."""
 
+    FENCING_FAILS = "fencing fails"
     FENCING = "being fenced"
     UNCLEAN = "unclean"
     LOST = "lost"
@@ -40,6 +41,10 @@ class NodeCondition(StrEnum):
             return Severity.OK
         order = list(NodeCondition)
         return Severity.ERROR if order.index(self) < order.index(NodeCondition.UNKNOWN) else Severity.WARNING
+
+
+UNFENCED = (NodeCondition.FENCING_FAILS, NodeCondition.FENCING, NodeCondition.UNCLEAN)
+"""The conditions of a node whose resources wait for its fencing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,6 +169,8 @@ def _outside_condition(ring: Ring, view: NodeView) -> NodeCondition:
 
 
 def _fencing_condition(state: Pacemaker, node: PacemakerNode) -> NodeCondition | None:
+    if node.unclean and any(failure.resource == node.name for failure in state.open_fence_failures):
+        return NodeCondition.FENCING_FAILS
     if node.name in state.pending_fencing:
         return NodeCondition.FENCING
     return NodeCondition.UNCLEAN if node.unclean else None

@@ -73,6 +73,8 @@ class Replica:
     rating: Rating = Rating.ACCEPTED
     blocks_writes: bool = False
     """True only in the answer of a primary whose commits hang for lack of a standby."""
+    lacks_wal: bool = False
+    """True if a disconnected instance can never catch up, because the primary has removed the log that it needs."""
 
     @property
     def is_unfit(self) -> bool:

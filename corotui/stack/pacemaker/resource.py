@@ -90,6 +90,8 @@ class Resource:
     """False if the CIB has no enabled monitor action for the resource, or for its promoted instance."""
     is_misplaced: bool = False
     """True for an address that is running, but not on a node on which its service is promoted."""
+    elsewhere: tuple[str, ...] = ()
+    """The nodes of other partitions whose own Pacemaker runs the resource, or has promoted it."""
 
     @property
     def is_fence_device(self) -> bool:
@@ -140,6 +142,11 @@ class Resource:
         """True if a resource that is not a clone is active on several nodes. A removed resource may have been one."""
         is_migrating = PendingAction.MIGRATING in self.transitions.values()
         return len(self.nodes) > 1 and not (self.is_clone or self.orphaned or is_migrating)
+
+    @property
+    def is_split(self) -> bool:
+        """True if this partition and another one both provide the resource."""
+        return bool(self.elsewhere) and any(node not in self.elsewhere for node in self.serving)
 
     @property
     def is_unknown(self) -> bool:

@@ -30,6 +30,16 @@ class Reply:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicationPeers:
+    """The working replication connections of one instance."""
+
+    peers: tuple[str, ...] = ()
+    """The names of the nodes at their other ends, if the software knows them."""
+    follows_primary: bool = False
+    is_primary: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Client:
     """How to query one kind of software. A query only reads, and runs no resource agent."""
 
@@ -48,3 +58,5 @@ class Client:
     """Returns True if a primary's commits hang for lack of a standby. It may raise the same errors."""
     holds_commits: Callable[[Reply], bool] | None = None
     """Like `blocks_writes`, but for a commit that would begin now, so it needs no client that is writing."""
+    connections: Callable[[Reply], ReplicationPeers] | None = None
+    """Returns an instance's connections, which show that a missing node is alive. It may raise the same errors."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 from corotui.classes import dataclass
-from corotui.stack.replication.lineage import find_divergence
+from corotui.stack.replication.lineage import find_divergence, lacks_wal
 from corotui.stack.replication.stored import DataState, StoredData
 
 
@@ -24,6 +24,8 @@ class CopyComparison:
     standing: Standing
     reason: str = ""
     """A predicate for the copy, such as "has diverged from node2"."""
+    lacks_wal: bool = False
+    """True if the copy is merely too old to follow."""
 
 
 def compare_copies(own: StoredData, primary: StoredData) -> CopyComparison:
@@ -40,4 +42,6 @@ def compare_copies(own: StoredData, primary: StoredData) -> CopyComparison:
         return CopyComparison(Standing.NEEDS_COPY, f"was a primary, and has left {own.database.lock_file}")
     if divergence := find_divergence(own.lineage, primary.lineage):
         return CopyComparison(Standing.NEEDS_COPY, f"has diverged from {primary.node} ({divergence})")
+    if lacks_wal(own.lineage, primary.lineage):
+        return CopyComparison(Standing.NEEDS_COPY, f"needs WAL that {primary.node} has removed", lacks_wal=True)
     return CopyComparison(Standing.CAN_FOLLOW)

@@ -9,7 +9,7 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.patterns import regex
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
-from corotui.stack.replication.client import Client, Reply
+from corotui.stack.replication.client import Client, ReplicationPeers, Reply
 
 _DIVERGENCE = ("Split-Brain detected but unresolved", "Unrelated data")
 _ERRORS = (
@@ -61,6 +61,8 @@ class _Link:
     state: str = "StandAlone"
     volumes: tuple[Mapping[str, str], ...] = ()
     protocol: str = ""
+    role: str = ""
+    """The role of the other end."""
 
     @property
     def is_connected(self) -> bool:
@@ -184,7 +186,8 @@ def _parse(reply: Reply) -> _Host:
     for connection in connections:
         fields, *volumes = _fields(connection)
         peer = fields.get("node-id", "")
-        links[peer] = _Link(connection.split()[0], fields["connection"], tuple(volumes), protocols.get(peer, ""))
+        name = connection.split()[0]
+        links[peer] = _Link(name, fields["connection"], tuple(volumes), protocols.get(peer, ""), fields.get("role", ""))
     fields, *volumes = _fields(own)
     node_id = fields.get("node-id", "")
     return _Host(own.split()[0], node_id, fields["role"], tuple(volumes), links, tuple(log.split("\n")))
@@ -195,4 +198,11 @@ def _fields(text: str) -> list[dict[str, str]]:
     return [dict(_FIELD.findall(part)) for part in text.split(" volume:")]
 
 
-DRBD = Client(ReplicaSource.DRBD, _SCRIPT, _variables, _evaluate)
+def _connections(reply: Reply) -> ReplicationPeers:
+    host = _parse(reply)
+    links = [link for link in host.links.values() if link.is_connected]
+    follows_primary = any(link.role == "Primary" for link in links)
+    return ReplicationPeers(tuple(link.name for link in links), follows_primary, is_primary=host.role == "Primary")
+
+
+DRBD = Client(ReplicaSource.DRBD, _SCRIPT, _variables, _evaluate, connections=_connections)

@@ -8,7 +8,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import format_list, format_size
 from corotui.cluster.text import lines_of, one_line, parse_int
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, read_script
+from corotui.ssh.remote_script import FramedScript, read_script, read_section
 from corotui.ssh.shell import Shell
 
 CONFIGURATION = "*.conf*"
@@ -39,7 +39,7 @@ class DataLayout:
     size: int = 0
     """In KiB, without the WAL."""
     free: int = 0
-    """In KiB, on its file system."""
+    """In KiB, on its file system. It includes an unfinished copy, which the next one deletes."""
     is_mount_point: bool = False
     mounts: tuple[str, ...] = ()
     """The mount points below the directory."""
@@ -53,10 +53,8 @@ class DataLayout:
 async def query_layout(shell: Shell, user: str, directory: str) -> DataLayout | None:
     """Return the layout, or None if it could not be read completely. Raises the errors of `Shell.run`."""
     sections = await _SCRIPT.run(shell, user, directory, purpose=Purpose.POLL)
-    section = sections.get("layout", MISSING_SECTION)
-    if not section.is_complete or section.exit_code != 0:
-        return None
-    return parse_layout(section.text)
+    layout = read_section(sections, "layout", parse_layout)
+    return layout if isinstance(layout, DataLayout) else None
 
 
 def parse_layout(text: str) -> DataLayout | None:
@@ -74,7 +72,7 @@ def parse_layout(text: str) -> DataLayout | None:
     other_files = [name for name in values.get("entry", ()) if not _is_usual(name)]
     return DataLayout(
         size,
-        free,
+        free + sum(parse_int(text) or 0 for text in values.get("unfinished", ())),
         is_mount_point=directory in mounts,
         mounts=tuple(path for path in mounts if path != directory),
         links=tuple(values.get("link", ())[:_MAX_NAMES]),

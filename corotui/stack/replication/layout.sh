@@ -15,6 +15,7 @@ for name in *; do
 done
 ls pg_tblspc | sed "s/^/tablespace: /"
 df -Pk . | awk "NR == 2 { print \"free: \" \$4 }"
+du -sk .corotui-copy "$1.corotui-copy" | awk "{ print \"unfinished: \" \$1 }"
 du -sk --exclude=pg_wal --exclude=pg_xlog . | awk "{ print \"size: \" \$1 }"
 '
 

@@ -19,12 +19,26 @@ class Lineage:
     """The WAL position that the instance has at least reached."""
     forks: tuple[tuple[int, int], ...] = ()
     """Each earlier timeline, with the position at which the next one began. Empty if that is unknown."""
+    oldest: int = 0
+    """The position at which the oldest WAL file of the instance begins. 0 if it is unknown."""
+    resumes_at: int = 0
+    """The position from which it needs the primary's WAL. 0 if that is unknown, or if it can use an archive."""
 
 
 def parse_position(text: str) -> int:
     """Return the number for an LSN such as "0/628E40". Raises ValueError."""
     high, low = text.split("/")
     return (int(high, 16) << 32) + int(low, 16)
+
+
+def segment_start(name: str, size: int) -> int:
+    """Return the position at which a WAL file begins, from the last 16 digits of its name. Raises ValueError."""
+    return (int(name[-16:-8], 16) << 32) + int(name[-8:], 16) * size
+
+
+def lacks_wal(standby: Lineage, primary: Lineage) -> bool:
+    """True if the primary has removed WAL that the standby still needs."""
+    return 0 < standby.resumes_at < primary.oldest
 
 
 def parse_forks(history: str) -> tuple[tuple[int, int], ...]:

@@ -12,8 +12,8 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode
 from corotui.patterns import regex
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
-from corotui.stack.replication.client import MAX_DELAY, Client, Reply
-from corotui.stack.replication.lineage import Lineage, find_divergence, parse_forks
+from corotui.stack.replication.client import MAX_DELAY, Client, ReplicationPeers, Reply
+from corotui.stack.replication.lineage import Lineage, find_divergence, lacks_wal, parse_forks, segment_start
 
 # Unlike su and runuser, chroot changes the user without logging a session for each query.
 # A standby that is merely idle confirms a first write within the pause, so that write does not look stuck.
@@ -35,6 +35,8 @@ SELECT jsonb_build_object('is_standby', true, 'system', :'system', 'timeline', :
   'is_paused', pg_is_wal_replay_paused(),
   'is_delayed', coalesce(current_setting('recovery_min_apply_delay', true), '0') <> '0',
   'is_restoring', pg_last_wal_receive_lsn() IS NULL AND (current_setting('primary_conninfo', true) = '') IS NOT TRUE,
+  'has_archive', coalesce(current_setting('restore_command', true), '') <> ''
+    OR coalesce(pg_read_file('recovery.conf', 0, 100000, true), '') ~ '(?n)^\s*restore_command\s*=\s*''[^'']',
   'has_backlog', coalesce(pg_last_xact_replay_timestamp() < pg_postmaster_start_time(), false));
 \else
 SELECT pg_current_wal_flush_lsn() AS earlier, left(pg_walfile_name(pg_current_wal_lsn()), 8) AS timeline \gset
@@ -42,6 +44,8 @@ SELECT pg_sleep(0.2) FROM pg_stat_get_wal_senders() WHERE flush_lsn < :'earlier'
 SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', :'timeline',
   'position', pg_current_wal_flush_lsn() - '0/0',
   'history', coalesce(pg_read_file('pg_wal/' || :'timeline' || '.history', 0, 100000, true), ''),
+  'oldest', (SELECT min(right(name, 16) COLLATE "C") FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'),
+  'segment_size', (SELECT bytes_per_wal_segment FROM pg_control_init()),
   'synchronous_names', current_setting('synchronous_standby_names'),
   'skips_waiting', current_setting('synchronous_commit') IN ('off', 'local') OR EXISTS
     (SELECT FROM pg_db_role_setting WHERE setconfig::text ~* 'synchronous_commit=(off|local|false|no|0)'),
@@ -49,13 +53,15 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
     WHERE wait_event = 'SyncRep' AND query_start < now() - interval '5 s'),
   'senders', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', application_name, 'state', state,
     'sync_state', sync_state, 'position', replay_lsn - '0/0', 'delay', extract(epoch FROM replay_lag),
+    'silence', extract(epoch FROM now() - (to_jsonb(sender) ->> 'reply_time')::timestamptz),
     'is_unconfirmed', coalesce(flush_lsn < :'earlier', true)) ORDER BY backend_start DESC), '[]')
-    FROM pg_stat_replication));
+    FROM pg_stat_replication sender));
 \endif
 SQL
 """
 _REQUIRED = regex(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
 _NAME_LENGTH = 63  # PostgreSQL cuts application_name there
+_MAX_SILENCE = 45.0  # seconds; with the default timeouts, an idle connection has a message every 30 s
 _MAX_UNTIMED_LAG = 16 << 20  # bytes; one WAL segment
 _MAX_LAG = 1 << 30
 """The bytes above which a standby is behind, whatever replay_lag says. That column describes WAL that is replayed."""
@@ -71,6 +77,8 @@ class _Sender:
     position: int | None
     delay: float | None
     is_unconfirmed: bool
+    silence: float | None = None
+    """Seconds since the standby's last reply. None before PostgreSQL 12."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,10 +103,17 @@ class _Server:
     senders: tuple[_Sender, ...] = ()
     waiting: int = 0
     """The sessions that wait for a standby, in a statement that began more than 5 s ago."""
+    has_archive: bool = False
+    oldest: str | None = None
+    """The name of a primary's oldest WAL file, without the timeline."""
+    segment_size: int = 0
 
     @property
     def lineage(self) -> Lineage:
-        return Lineage(self.system, int(self.timeline or "0", 16), self.position, parse_forks(self.history))
+        timeline = int(self.timeline or "0", 16)
+        oldest = segment_start(self.oldest, self.segment_size) if self.oldest else 0
+        resumes_at = 0 if self.has_archive else self.position
+        return Lineage(self.system, timeline, self.position, parse_forks(self.history), oldest, resumes_at)
 
 
 def _paf_variables(parameters: Mapping[str, str]) -> dict[str, str]:
@@ -144,7 +159,12 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     state, detail = _state(standby, sender, delay or 0.0, lag)
     if state.is_fault and lag:
         delay = standby.age  # replay_lag changes only while the standby answers
-    return _with_commits(Replica(state, detail, lag, delay), primary, sender)
+    replica = Replica(state, detail, lag, delay)
+    # Such a standby connects every 5 s, and is rejected at once.
+    is_stuck = state is ReplicaState.DISCONNECTED and sender is None
+    if is_stuck and lacks_wal(standby.lineage, primary.lineage):
+        replica = replace(replica, detail="the primary has removed WAL that it needs", lacks_wal=True)
+    return _with_commits(replica, primary, sender)
 
 
 def _parse(reply: Reply) -> _Server:
@@ -205,5 +225,13 @@ def _lacks_confirmations(primary: _Server) -> bool:
     return len(confirming) < _required_standbys(primary)
 
 
-PAF = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _paf_variables, _evaluate, _blocks_writes, _holds_commits)
-PGSQL = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _pgsql_variables, _evaluate, _blocks_writes, _holds_commits)
+def _connections(reply: Reply) -> ReplicationPeers:
+    server = _parse(reply)
+    if server.is_standby:
+        return ReplicationPeers(follows_primary=server.silence is not None and server.silence < _MAX_SILENCE)
+    peers = [sender.name for sender in server.senders if (sender.silence or 0.0) < _MAX_SILENCE]
+    return ReplicationPeers(tuple(peers), is_primary=True)
+
+
+PAF = Client(ReplicaSource.POSTGRESQL, _SCRIPT, _paf_variables, _evaluate, _blocks_writes, _holds_commits, _connections)
+PGSQL = replace(PAF, variables=_pgsql_variables)

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
+from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import bounded_text, lines_of, parse_int
 from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells, on_each
@@ -22,7 +23,7 @@ from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.replication import drbd, galera, postgresql, redis
-from corotui.stack.replication.client import Client, Reply
+from corotui.stack.replication.client import Client, ReplicationPeers, Reply
 
 QUICK_LIMIT = 3
 """Seconds that the software has for an answer that is only shown."""
@@ -98,6 +99,26 @@ async def query_held_commits(resource: Resource, cib: CibCopy, primary: Shell) -
         if reply.exit_code == 0 and holds_commits is not None:
             return holds_commits(reply)
     return None
+
+
+async def query_connections(resource: Resource, cib: CibCopy, shell: Shell) -> ReplicationPeers | Absent | Unread:
+    """Return the replication connections of the instance on one node. Never raises.
+
+    They are absent if corotui does not know the software, or if the software refuses the query.
+    """
+    client = _CLIENTS.get(traits_of(resource.agent).software)
+    if client is None or client.connections is None:
+        return Absent()
+    reply = Reply()
+    with suppress(CorotuiError, TimeoutError):
+        async with asyncio.timeout(QUICK_LIMIT + _TRANSFER_LIMIT):
+            reply = (await _run(shell, [resource], cib, QUICK_LIMIT)).get(resource.name, reply)
+    if reply.exit_code is None:
+        return Unread(f"{resource.name} on {shell.node} did not report its replication")
+    if reply.exit_code == 0:
+        with suppress(ValueError, LookupError, TypeError):
+            return client.connections(reply)
+    return Absent()
 
 
 def _is_queried(resource: Resource, nodes: Mapping[str, str]) -> bool:

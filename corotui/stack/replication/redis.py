@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from corotui.patterns import regex
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
-from corotui.stack.replication.client import MAX_DELAY, Client, Reply
+from corotui.stack.replication.client import MAX_DELAY, Client, ReplicationPeers, Reply
 
 # The password is found as the agent finds it. The primary knows its replicas only by their addresses.
 _SCRIPT = r"""
@@ -94,4 +94,12 @@ def _normal_lag(primary: Mapping[str, str]) -> float:
     return _MIN_LAG + max(received, replicated) * 1024 * MAX_DELAY
 
 
-REDIS = Client(ReplicaSource.REDIS, _SCRIPT, _variables, _evaluate)
+def _connections(reply: Reply) -> ReplicationPeers:
+    fields = _fields(reply)
+    if fields["role"] == "master":
+        return ReplicationPeers(is_primary=True)
+    is_up = fields["master_link_status"] == "up"
+    return ReplicationPeers(follows_primary=is_up and int(fields["master_last_io_seconds_ago"]) <= _PING_INTERVAL + 1)
+
+
+REDIS = Client(ReplicaSource.REDIS, _SCRIPT, _variables, _evaluate, connections=_connections)

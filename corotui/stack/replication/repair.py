@@ -5,7 +5,7 @@ corotui never runs these commands. They delete nothing but an unfinished copy.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from corotui.classes import dataclass
@@ -14,7 +14,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.replication.comparison import Standing, compare_copies
 from corotui.stack.replication.layout import CONFIGURATION
-from corotui.stack.replication.stored import DataState, StoredData
+from corotui.stack.replication.stored import DataReading, DataState, StoredData, UnreadData, unread_copies
 
 _RECOVERY_SECONDS = "3600"
 
@@ -53,6 +53,8 @@ class DataProblem:
     """The node of a stopped instance that is on a later timeline, and so must start first."""
     rival: str = ""
     """The node of another locked or running primary, if the files do not show which of the two was the primary last."""
+    lacks_wal: bool = False
+    """True if the instance needs a copy only because it is too old to follow."""
 
     @property
     def causes_fencing(self) -> bool:
@@ -98,7 +100,8 @@ def _problem_of(data: StoredData, others: Sequence[StoredData], promoted: Sequen
         if comparison.standing is Standing.AHEAD:
             return DataProblem(data, DataDamage.AHEAD, f"{subject} {comparison.reason}", running.node)
         if comparison.standing is Standing.NEEDS_COPY and (source or is_held):
-            return DataProblem(data, DataDamage.DIVERGED, f"{subject} {comparison.reason}", source)
+            reason = f"{subject} {comparison.reason}"
+            return DataProblem(data, DataDamage.DIVERGED, reason, source, lacks_wal=comparison.lacks_wal)
         if comparison.standing is Standing.CAN_FOLLOW:
             return _crashed_standby(data, running)
     may_have_diverged = data.is_primary or data.is_locked or is_held
@@ -146,15 +149,10 @@ def fatal_starts(stored: Sequence[StoredData], promoted: Promoted, nodes: Sequen
     return fatal
 
 
-def unchecked_starts(stored: Sequence[StoredData], nodes: Sequence[str]) -> list[StoredData]:
+def unchecked_starts(readings: Iterable[DataReading], nodes: Sequence[str]) -> list[UnreadData]:
     """Return the instances on these nodes that could get their node fenced, and whose query has failed."""
-    unchecked = []
-    for data in stored:
-        if data.node not in nodes or data.node in data.database.unprobed_nodes:
-            continue
-        if data.database.is_paf and not data.is_answered:
-            unchecked.append(data)
-    return unchecked
+    probed = [data for data in unread_copies(readings) if data.node not in data.database.unprobed_nodes]
+    return [data for data in probed if data.node in nodes and data.database.is_paf]
 
 
 def describe_fatal_start(problem: DataProblem) -> str:
@@ -209,7 +207,8 @@ def _recovery(data: StoredData) -> Iterator[str]:
 def copy_commands(data: StoredData, primary: str) -> tuple[str, ...]:
     """Return the lines for a root shell on the node. They need a layout for which there is no `copy_obstacle`.
 
-    A line changes nothing unless the earlier ones have succeeded. After an interruption, all can be run again.
+    A line changes nothing unless the earlier ones have succeeded. The first two can be repeated. The third only renames
+    files, so if it is interrupted, both copies still exist, but someone must finish the renames.
     """
     database = data.database
     host, port, user = data.source

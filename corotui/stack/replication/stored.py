@@ -5,21 +5,22 @@ The agents of Galera and DRBD compare the saved state themselves, and survive an
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from posixpath import dirname
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
-from corotui.cluster.text import lines_of, one_line
+from corotui.cluster.reading import Absent, Unread
+from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script, text_of
+from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, text_of
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.values import HOLD_PREFIX, is_true
 from corotui.stack.replication.layout import DataLayout
-from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position
+from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position, segment_start
 
 _SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
 _USUAL_UNITS = ("dbus", "dbus-broker", "rsyslog", "sbd", "syslog", "systemd-journald")
@@ -50,6 +51,10 @@ class Database:
     standby_nodes: tuple[str, ...] = ()
     held_nodes: tuple[str, ...] = ()
     """The nodes that the doctor keeps it off for a repair."""
+    recovery_template: str = ""
+    """The file from which PAF writes recovery.conf, up to PostgreSQL 11."""
+    has_archive: bool = False
+    """True if the agent `pgsql` gives a standby a restore_command."""
 
     @property
     def is_paf(self) -> bool:
@@ -65,6 +70,7 @@ class DataState(StrEnum):
     MISSING = "missing"
     """A node that is held for a repair has no readable control file."""
     UNKNOWN = "unknown"
+    """The node has no instance, or one of its units is repairing the instance. See `UnreadData` for a failed query."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,10 +95,34 @@ class StoredData:
     """The value of synchronous_standby_names before the doctor's command emptied it."""
     is_synchronous_altered: bool = True
     """True if ALTER SYSTEM has set synchronous_standby_names, or had set it before the suspension."""
-    is_answered: bool = True
-    """False if the query has failed. Otherwise an unknown state may just mean that the node has no instance."""
     layout: DataLayout | None = None
     """Read only before a copy. None if it was not read."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnreadData:
+    """An instance whose query has failed, so that it may have any state. Reports store the fields by name."""
+
+    database: Database
+    node: str
+    """The node's name in Pacemaker."""
+    reason: str = ""
+
+    def describe(self) -> str:
+        """Return a clause that says what could not be read."""
+        return f"the data of {self.database.resource} on {self.node} could not be read ({self.reason})"
+
+
+DataReading = StoredData | UnreadData
+
+
+def read_copies(readings: Iterable[DataReading]) -> tuple[StoredData, ...]:
+    """Return the instances that have answered. The caller must also decide about the others."""
+    return tuple(reading for reading in readings if isinstance(reading, StoredData))
+
+
+def unread_copies(readings: Iterable[DataReading]) -> tuple[UnreadData, ...]:
+    return tuple(reading for reading in readings if isinstance(reading, UnreadData))
 
 
 def databases_of(cib: Cib) -> tuple[Database, ...]:
@@ -125,38 +155,48 @@ def _database(cib: Cib, name: str, clone: str) -> Database:
         unprobed_nodes=tuple(item.node for item in unprobed),
         held_nodes=tuple(item.node for item in unprobed if item.name.startswith(HOLD_PREFIX)),
         standby_nodes=tuple(node for node, values in cib.attributes.items() if is_true(values.get("standby", ""))),
+        recovery_template=parameters.get("recovery_template", f"{settings}/recovery.conf.pcmk"),
+        has_archive=bool(parameters.get("restore_command")),
     )
 
 
 async def query_stored(
     shells: Shells, databases: Sequence[Database], names: Mapping[str, str]
-) -> tuple[StoredData, ...]:
+) -> tuple[DataReading, ...]:
     """Return the state of each database on each node. `names` has the Pacemaker name of each node. Never raises."""
     if not databases:
         return ()
     words: list[str] = []
     for item in databases:
         words += (item.resource, item.user, item.programs, item.data, item.settings, item.lock_file)
+        words.append(item.recovery_template)
 
-    async def query(shell: Shell) -> list[StoredData]:
-        sections = await _SCRIPT.run(shell, *words, purpose=Purpose.POLL)
-        return [_read(database, names[shell.node], sections) for database in databases]
+    async def query(shell: Shell) -> Mapping[str, OutputSection]:
+        return await _SCRIPT.run(shell, *words, purpose=Purpose.POLL)
 
     answers = (await on_nodes(shells.for_nodes(names), query)).ok
-    silent = [name for node, name in names.items() if node not in answers]
-    unknown = [StoredData(database, name, is_answered=False) for name in silent for database in databases]
-    return (*(data for found in answers.values() for data in found), *unknown)
+    readings: list[DataReading] = []
+    for node, name in names.items():
+        for database in databases:
+            if node in answers:
+                readings.append(_read(database, name, answers[node]))
+            else:
+                readings.append(UnreadData(database, name, "the node did not answer"))
+    return tuple(readings)
 
 
-def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) -> StoredData:
-    section = sections.get(f"data-{database.resource}", MISSING_SECTION)
-    if not section.is_complete:
-        return StoredData(database, node, is_answered=False)
-    data = parse_stored(database, node, section.text if section.exit_code == 0 else "")
+def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) -> DataReading:
+    def parse(text: str) -> StoredData | None:
+        data = parse_stored(database, node, text)
+        return None if data.state is DataState.UNKNOWN else data
+
+    data = read_section(sections, f"data-{database.resource}", parse)
+    if isinstance(data, Unread):
+        return UnreadData(database, node, data.reason)
+    if isinstance(data, Absent):
+        data = StoredData(database, node, DataState.MISSING if node in database.held_nodes else DataState.UNKNOWN)
     if data.state is not DataState.RUNNING and any(map(_may_repair, text_of(sections, "jobs").split())):
         return StoredData(database, node)
-    if section.exit_code != 0 and node in database.held_nodes:
-        return StoredData(database, node, DataState.MISSING)
     return data
 
 
@@ -178,7 +218,7 @@ def parse_stored(database: Database, node: str, text: str) -> StoredData:
     status = value_of("Database cluster state")
     is_primary = "recovery" not in status or status == "in crash recovery"
     try:
-        lineage = _lineage(values, is_primary=is_primary)
+        lineage = _lineage(values, is_primary=is_primary, has_archive=database.has_archive or "archive" in values)
         free = [line.partition(" ") for line in values.get("free", ())]
         full_paths = [path for size, _, path in free if int(size) < _MIN_FREE]
     except (KeyError, ValueError):
@@ -210,7 +250,7 @@ def parse_stored(database: Database, node: str, text: str) -> StoredData:
     )
 
 
-def _lineage(values: Mapping[str, Sequence[str]], *, is_primary: bool) -> Lineage:
+def _lineage(values: Mapping[str, Sequence[str]], *, is_primary: bool, has_archive: bool) -> Lineage:
     """Raises KeyError or ValueError if the control data is incomplete."""
     timeline = int(values["Latest checkpoint's TimeLineID"][0])
     position = parse_position(values["Latest checkpoint location"][0]) + 1  # the record ends after its location
@@ -220,4 +260,13 @@ def _lineage(values: Mapping[str, Sequence[str]], *, is_primary: bool) -> Lineag
     if is_primary and "newest" in values:  # the control file gets a new timeline only with the next checkpoint
         timeline = max(timeline, int(values["newest"][0][:8], 16))
     history = "\n".join(f"{line}\n" for line in values.get(f"{timeline:08X}.history", ()))
-    return Lineage(values["Database system identifier"][0], timeline, position, parse_forks(history))
+    size = parse_int(values.get("Bytes per WAL segment", [""])[0]) or 0
+    oldest = segment_start(values["oldest"][0], size) if "oldest" in values else 0
+    if "copied" in values and "newest" in values and size:  # pg_basebackup fetches the WAL up to the end of a segment
+        resumes_at = segment_start(values["newest"][0], size) + size
+    elif values["Database cluster state"][0].startswith("shut down"):
+        resumes_at = position
+    else:  # a crashed instance has replayed more than its control file shows
+        resumes_at = 0
+    system = values["Database system identifier"][0]
+    return Lineage(system, timeline, position, parse_forks(history), oldest, 0 if has_archive else resumes_at)

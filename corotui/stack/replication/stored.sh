@@ -1,6 +1,7 @@
 # Prints what the files of PostgreSQL instances show. It only reads, and does so with the rights of their owner.
-# Each instance has six arguments: RESOURCE USER BINDIR DATADIR PGDATA LOCK-FILE.
+# Each instance has seven arguments: RESOURCE USER BINDIR DATADIR PGDATA LOCK-FILE RECOVERY-TEMPLATE.
 
+# Up to PostgreSQL 11, the settings of a standby are in the template of recovery.conf.
 READ='
 export LC_ALL=C
 cd "$2" && "$1/pg_controldata" . || exit
@@ -10,6 +11,7 @@ cd "$2" && "$1/pg_controldata" . || exit
 wal=pg_wal
 [ -d $wal ] || wal=pg_xlog
 ls $wal | grep -E "^[0-9A-F]{24}\$" | tail -n 1 | sed "s/^/newest: /"
+ls $wal | grep -E "^[0-9A-F]{24}\$" | cut -c 9- | sort | head -n 1 | sed "s/^/oldest: /"
 for file in $(ls $wal | grep -E "^[0-9A-F]{8}\.history\$" | tail -n 4); do
     head -n 1000 "$wal/$file" | sed "s/^/$file: /"
 done
@@ -21,8 +23,12 @@ sed -n "s/^corotui\.suspended = /suspended: /p" postgresql.auto.conf
 ! grep -q "^synchronous_standby_names = " postgresql.auto.conf || echo "altered: yes"
 config=$(sed -n "s/.*config_file=\([^\"]*\)\".*/\1/p" postmaster.opts)
 echo "config: $config"
-"$1/postgres" -C primary_conninfo -D "$3" ${config:+-c "config_file=$config"} | tr " " "\n" |
-    sed -nE "s/^(host|port|user)=/source \1: /p"
+setting() {
+    "$1/postgres" -C "$6" -D "$3" ${config:+-c "config_file=$config"} ||
+        sed -n "s/^[[:space:]]*$6[[:space:]]*=[[:space:]]*.//p" "$5" | tail -n 1 | sed "s/.[[:space:]]*\$//"
+}
+setting "$@" primary_conninfo | tr " " "\n" | sed -nE "s/^(host|port|user)=/source \1: /p"
+[ -z "$(setting "$@" restore_command)" ] || echo "archive: yes"
 "$1/postgres" -C synchronous_standby_names -D "$3" ${config:+-c "config_file=$config"} | sed "s/^/synchronous: /"
 exit 0
 '
@@ -42,7 +48,7 @@ earlier_jobs() {
 
 shift
 section jobs earlier_jobs
-while [ $# -ge 6 ]; do
-    section "data-$1" read_files "$2" "$3" "$4" "$5" "$6"
-    shift 6
+while [ $# -ge 7 ]; do
+    section "data-$1" read_files "$2" "$3" "$4" "$5" "$6" "$7"
+    shift 7
 done

@@ -8,9 +8,10 @@ from pathlib import Path
 import pytest
 
 import corotui
+from corotui.cluster.reading import Unread
 from corotui.diagnosis.doctor.life_probes import probe_missing
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from corotui.monitor.liveness import LifeProbes, LifeState, Survivors, liveness_of
+from corotui.monitor.liveness import LifeProbes, LifeState, PowerAnswer, Survivors, liveness_of
 from corotui.monitor.model import DeviceView, LinkView, NodeView
 from corotui.monitor.qdevice import QdeviceReport, QdeviceStatus
 from corotui.monitor.qnetd import QnetdClient, QnetdReport
@@ -21,6 +22,7 @@ from tests.support import cibs
 from tests.support.fake_shell import FakeShell, Reply, always
 from tests.support.recorded_evidence import DANGEROUS_COMMANDS
 
+ON, OFF, NONE = PowerAnswer
 SILENT = NodeUnreachableError("no route to host", node="node2", stage="connect")
 ALONE = NodeView("node1", True, 0.0, running=True, members=("node1",), device=DeviceView())
 UNVOTED = replace(ALONE, device=DeviceView(alive=True))
@@ -30,7 +32,7 @@ VOTING = replace(WITHHELD, status=QdeviceStatus(state="Connected", casts_vote=Tr
 WITH_COMMANDS = {
     "diagnosis/doctor/causes/dead_nodes.py": "the fix itself",
     "monitor/resources.py": "printed with its risks for saved files and remote nodes",
-    "monitor/pmxcfs.py": "printed with its risks",
+    "monitor/forced_quorum.py": "the commands of that fix, and of the advice for Proxmox VE, which has its risks",
     "engine/cycle/remote_nodes.py": "how to test the fencing of a healthy remote node",
     "console/help_topics.py": "what a failover test runs",
     "diagnosis/doctor/causes/quorum.py": "names a cause",
@@ -48,10 +50,11 @@ def state_of(view=ALONE, nodes=2, devices=(), qnetd=None, **probes) -> LifeState
     [
         {"answers_ssh": True},
         {"refuses_ssh": True},
+        {"replicating": "db", "power": {"bmc": NONE}},
         {"view": replace(ALONE, members=("node1", "node2"))},
         {"view": replace(ALONE, links=(LinkView(0, "node2", True),))},
-        {"is_powered": {"pdu1": False, "pdu2": True}},
-        {"pinged_address": "192.0.2.2", "is_powered": {"bmc": False}},
+        {"power": {"pdu1": OFF, "pdu2": ON}},
+        {"pinged_address": "192.0.2.2", "power": {"bmc": OFF}},
         {"qnetd": QnetdReport("arbiter", clients=(QnetdClient(2),)), "devices": [VOTING]},
         {"devices": [WITHHELD]},
         {"devices": [replace(WITHHELD, algorithm="lms")], "nodes": 3},
@@ -65,8 +68,8 @@ def test_any_sign_of_life_refuses(sign: dict) -> None:
     "evidence",
     [
         {},
-        {"is_powered": {"bmc": None}},
-        {"is_powered": {"pdu1": False, "pdu2": None}},
+        {"power": {"bmc": NONE}},
+        {"power": {"pdu1": OFF, "pdu2": NONE}},
         {"view": UNVOTED, "devices": [WITHHELD], "nodes": 4},
         {"view": UNVOTED, "devices": [DISCONNECTED], "qnetd": QnetdReport("arbiter", "no route to host")},
         {"view": UNVOTED, "qnetd": QnetdReport("arbiter", clients=(QnetdClient(1),))},
@@ -77,11 +80,11 @@ def test_silent_node_can_be_declared_dead_but_is_not_called_off(evidence: dict) 
 
 
 def test_node_is_off_if_all_its_power_devices_say_so() -> None:
-    assert state_of(is_powered={"pdu1": False, "pdu2": False}, has_ping_failed=True) is LifeState.OFF
+    assert state_of(power={"pdu1": OFF, "pdu2": OFF}, unread=(Unread(),), replicating="db") is LifeState.OFF
 
 
 @pytest.mark.parametrize(
-    "failure", [{"has_ping_failed": True}, {"view": UNVOTED}, {"qnetd": QnetdReport("arbiter", is_hung=True)}]
+    "failure", [{"unread": (Unread(),)}, {"view": UNVOTED}, {"qnetd": QnetdReport("arbiter", is_hung=True)}]
 )
 def test_failed_query_is_not_silence(failure: dict) -> None:
     assert state_of(**failure) is LifeState.UNREAD
@@ -99,7 +102,7 @@ def test_failed_query_is_not_silence(failure: dict) -> None:
             LifeProbes(refuses_ssh=True),
         ),
         (SILENT, Reply(b"192.0.2.2\n"), LifeProbes(pinged_address="192.0.2.2")),
-        (SILENT, Reply(exit_code=124), LifeProbes(has_ping_failed=True)),
+        (SILENT, Reply(exit_code=124), LifeProbes(unread=(Unread("no node could send it a ping"),))),
     ],
 )
 async def test_probes_record_each_kind_of_answer(ssh, ping, expected) -> None:
@@ -119,7 +122,13 @@ async def test_only_devices_that_switch_power_are_asked(monkeypatch) -> None:
     monkeypatch.setattr("corotui.diagnosis.doctor.life_probes.query_one_target", answer)
     shells = Shells({"node1": FakeShell(always(cib), "node1"), "node2": SILENT})
     probes = await probe_missing({"node2": []}, shells, {}, Pacemaker(PacemakerStatus.KNOWN), 1.0)
-    assert probes["node2"].is_powered == {"pdu1": False, "pdu2": None}
+    assert probes["node2"].power == {"pdu1": OFF, "pdu2": NONE}
+
+
+async def test_failed_query_of_the_cib_leaves_the_node_unread() -> None:
+    shells = Shells({"node1": FakeShell(lambda _: Reply(exit_code=1), "node1"), "node2": SILENT})
+    probes = await probe_missing({"node2": []}, shells, {}, Pacemaker(PacemakerStatus.KNOWN), 1.0)
+    assert liveness_of("node2", 2, probes["node2"], Survivors([ALONE], 2)).state is LifeState.UNREAD
 
 
 def test_only_reviewed_files_have_a_command_that_fences_promotes_or_forces_quorum() -> None:

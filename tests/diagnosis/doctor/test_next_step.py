@@ -16,8 +16,8 @@ from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import ServiceChecks
+from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
-from corotui.diagnosis.doctor.causes.dead_nodes import quorum_commands
 from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
@@ -26,6 +26,7 @@ from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.health import cluster_health
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.resources import STILL_RUNNING_RISK, with_pacemaker
@@ -225,6 +226,42 @@ async def test_dead_majority_has_one_fix_with_the_history_of_the_replication(sce
     assert "22 kB" in step.alternative.consequence
 
 
+@pytest.mark.parametrize(
+    ("events", "is_known"),
+    [
+        ("node-left:node1 node-unreachable:node2 corosync-started:node1", True),
+        ("node-left:node1 node-joined:node1 node-unreachable:node2", False),
+        ("node-lost:node2 node-left:node1 corosync-started:node1", False),
+        ("node-unreachable:node1 node-lost:node2 node-reachable:node1", False),
+    ],
+)
+async def test_dead_node_fix_says_since_when_the_standby_was_away(scene: Scene, events: str, is_known: bool) -> None:
+    lose_majority(scene)
+    at = time.time() - 70
+    pairs = (event.split(":") for event in events.split())
+    scene.history = tuple(RingEvent(at, EventKind(kind), node=node) for kind, node in pairs)
+    step = await scene.guidance()
+    assert (format_datetime(at) in step.alternative.consequence) is is_known
+
+
+async def test_start_is_not_offered_while_the_data_cannot_be_read(scene: Scene) -> None:
+    scene.boot_without_daemons("node1", "crashed-primary")
+    scene.nodes["node1"].stored = "Segmentation fault"
+    step = await scene.guidance()
+    assert "data-unread" in [finding.code for finding in scene.found.findings]
+    assert (step.is_automatic, scene.fixes) == (False, [])
+
+
+@pytest.mark.parametrize("is_verbose", [False, True])
+async def test_commands_of_a_guarded_start_need_the_verbose_flag(scene: Scene, is_verbose: bool, capsys) -> None:
+    scene.boot_without_daemons("node1", "stopped-standby")
+    step = await scene.guidance()
+    out = Output(json=False)
+    out.verbose = is_verbose
+    print_diagnosis(scene.found.findings, 0.0, out, guidance=step)
+    assert (step.remedy.shown_commands[0] in capsys.readouterr().out) is is_verbose
+
+
 async def test_node_that_answers_a_ping_is_not_offered_as_dead(scene: Scene) -> None:
     lose_majority(scene)
     scene.nodes["node1"].pinged = "10.77.3.2"
@@ -377,3 +414,14 @@ async def test_first_promotion_is_awaited_after_a_start(scene: Scene, age: int, 
     context = replace(scene.found.context, nodes=tuple(nodes))
     step = guide(context, scene.found.findings, cluster_health(context.ring))
     assert bool(step.awaited) == is_awaited
+
+
+@pytest.mark.parametrize(
+    ("view", "line"),
+    [
+        ({"quorum": 3, "total_votes": 2}, "pvecm expected 2"),
+        ({"quorum": 2, "total_votes": 1, "device": DeviceView()}, "corosync-quorumtool -v 2"),
+    ],
+)
+def test_forced_quorum_on_proxmox_is_one_that_corosync_accepts(view: dict, line: str) -> None:
+    assert list(quorum_commands(NodeView("node1", True, 0.0, votes=1, **view), is_proxmox=True)) == [line]

@@ -130,3 +130,8 @@ def test_drbd_9_needs_every_volume(third: str, state: str) -> None:
 )
 def test_diskless_node_needs_current_data_on_a_third_node(of_primary, of_client, state: str) -> None:
     assert evaluate(nine(1, {2: DISKLESS, 3: of_primary}), nine(2, {1: CURRENT, 3: of_client}, CLIENT)).state == state
+
+
+@pytest.mark.parametrize(("name", "is_alive"), [("healthy", True), ("split-brain", False), ("standalone", False)])
+def test_connected_primary_is_a_sign_of_life(name: str, is_alive: bool) -> None:
+    assert DRBD.connections(Reply(tuple(RECORDED[name]["standby"]), 0)).follows_primary is is_alive

@@ -110,3 +110,19 @@ def test_standby_that_lacks_much_wal_is_not_in_sync_whatever_its_replay_lag(lag,
 )
 def test_commit_would_hang_without_enough_standbys(changes, expected) -> None:
     assert PAF.holds_commits(Reply((json.dumps(RECORDED["healthy"]["node1"] | changes),), 0)) is expected
+
+
+@pytest.mark.parametrize(("has_archive", "lacks_wal"), [(False, True), (True, False)])
+def test_disconnected_standby_behind_the_oldest_wal_cannot_catch_up(has_archive: bool, lacks_wal: bool) -> None:
+    source = {"senders": [], "oldest": "0000000100000000", "segment_size": 1 << 24}
+    replica = answer(source=source, standby={"has_archive": has_archive})
+    assert (replica.state, replica.lacks_wal) == ("disconnected", lacks_wal)
+
+
+@pytest.mark.parametrize(("silence", "is_alive"), [(1, True), (29, True), (50, False)])
+def test_only_a_connection_with_recent_messages_is_a_sign_of_life(silence: float, is_alive: bool) -> None:
+    standby = RECORDED["healthy"]["node2"] | {"silence": silence}
+    primary = RECORDED["healthy"]["node1"]
+    primary = primary | {"senders": [item | {"silence": silence} for item in primary["senders"]]}
+    assert PAF.connections(Reply((json.dumps(standby),), 0)).follows_primary is is_alive
+    assert ("node2" in PAF.connections(Reply((json.dumps(primary),), 0)).peers) is is_alive

@@ -69,3 +69,9 @@ def test_last_password_of_the_configuration_is_passed_in_the_environment(tmp_pat
     script = f'limit() {{ shift; echo "$@"; printenv REDISCLI_AUTH; exit; }}\n{REDIS.script}'
     output = subprocess.check_output(["/bin/sh", "-c", script], env=variables, text=True)
     assert output.splitlines() == ["cli -s /srv/redis.sock", "$(new)"]
+
+
+@pytest.mark.parametrize(("silence", "is_alive"), [(10, True), (12, False)])
+def test_primary_that_keeps_pinging_is_a_sign_of_life(silence: int, is_alive: bool) -> None:
+    replies = recorded_replies("redis", "healthy", node3={"master_last_io_seconds_ago": silence})
+    assert REDIS.connections(replies["node3"]).follows_primary is is_alive

@@ -25,7 +25,7 @@ from corotui.stack.replication.repair import (
     suspension_command,
     unchecked_starts,
 )
-from corotui.stack.replication.stored import DataState, databases_of, parse_stored, query_stored
+from corotui.stack.replication.stored import DataState, databases_of, parse_stored, query_stored, read_copies
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 from tests.support import cibs
 from tests.support.fake_shell import FakeShell, Reply, mark_of
@@ -113,6 +113,25 @@ def test_primary_that_pacemaker_has_not_promoted_alone_is_no_source_of_a_copy(pr
     assert problem.damage in (DataDamage.CRASHED, DataDamage.UNCOMPARED)
 
 
+SEGMENTS = f"Bytes per WAL segment: {1 << 20}"
+
+
+@pytest.mark.parametrize(
+    ("name", "more", "oldest", "needs_copy"),
+    [
+        ("stopped-standby", "", 0x40, True),
+        ("stopped-standby", "", 1, False),
+        ("stopped-standby", "archive: yes", 0x40, False),
+        ("crashed-standby", "", 0x40, False),  # its control file does not show how far it has come
+        ("copied", "", 0x40, True),
+    ],
+)
+def test_standby_needs_a_copy_if_the_primary_has_removed_its_wal(name, more, oldest, needs_copy) -> None:
+    primary = stored("running-primary", "node2", more=f"{SEGMENTS}\noldest: {oldest:016X}")
+    problems = list(data_problems([stored(name, more=f"{SEGMENTS}\n{more}"), primary], PROMOTED))
+    assert [(item.damage, item.lacks_wal) for item in problems] == [(DataDamage.DIVERGED, True)] * needs_copy
+
+
 def test_primary_outside_pacemaker_ends_neither_a_hold_nor_a_lock() -> None:
     (held,) = data_problems([stored("stopped-primary", database=replace(PAF, held_nodes=("node1",))), PRIMARY], {})
     assert (held.damage, held.primary) == (DataDamage.DIVERGED, "")
@@ -138,6 +157,7 @@ def test_unread_primary_is_not_the_same_as_none(data, primary) -> None:
     [
         (0, "", True),
         (124, "", True),
+        (137, "", True),
         (0, "time-sync.target", True),
         (0, "dbus.service", True),
         (0, "repair.service", False),
@@ -150,7 +170,7 @@ async def test_crashed_database_passes_only_while_a_unit_may_repair_it(code, job
         return Reply(f"{text}{mark} begin data-db\n{OUTPUTS['crashed-primary']}\n{mark} end data-db {code}\n".encode())
 
     found = await query_stored(Shells({"node1": FakeShell(answer, "node1")}), [PAF], {"node1": "node1"})
-    assert bool(fatal_starts(found, {}, ["node1"]) or unchecked_starts(found, ["node1"])) == is_stopped
+    assert bool(fatal_starts(read_copies(found), {}, ["node1"]) or unchecked_starts(found, ["node1"])) == is_stopped
 
 
 @pytest.mark.parametrize(
@@ -165,6 +185,7 @@ async def test_crashed_database_passes_only_while_a_unit_may_repair_it(code, job
         ("", "entry: server.key", False),
         ("", "tablespace: 16384", False),
         ("free: 22716", "", False),
+        ("free: 22716\nunfinished: 90000", "", True),
         ("", "size: ", False),
     ],
 )

@@ -49,6 +49,8 @@ class SimulatedCluster:
         self.newest_data: SimulatedData | None = None
         """The writes that the latest primary has acknowledged."""
         self._written_at = 0
+        self.replicates_between_sites = False
+        """True if a cut spares the network that the databases use."""
         self._has_two_quorums = False
         self.services: dict[str, dict[str, str]] = {}
         """The role that each resource of a service needs, all on one node."""
@@ -144,7 +146,8 @@ class SimulatedCluster:
         """Return the nodes that stream from a primary."""
         standbys = []
         for node in self.nodes.values():
-            if node.roles.get(resource) != STARTED or not node.replicates or node.site != primary.site:
+            is_connected = node.site == primary.site or self.replicates_between_sites
+            if node.roles.get(resource) != STARTED or not node.replicates or not is_connected:
                 continue
             if node.data is None or primary.data.contains(node.data):
                 standbys.append(node)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from tests.support.simulation import tools
 from tests.support.simulation.agents import AgentFault, run_agent
 from tests.support.simulation.cib import PENDING, Action, NodeRecord, SimulatedCib, read_graph
+from tests.support.simulation.data import CRASHED, RUNNING
 from tests.support.simulation.node import PACEMAKER, SimulatedNode
 
 if TYPE_CHECKING:
@@ -189,12 +190,22 @@ class Controller:
             self._cancel_monitors(node.name, action.resource)
         if action.task in ("stop", "demote"):
             node.leaving.add(action.resource)
+        if action.task == "stop":
+            self._recover_standby(action, node)
         fails = False
         for fault in self.faults:
             if fault.strikes(action):
                 fails = not fault.is_slow
                 seconds = 0.9 * action.timeout if fault.is_slow else seconds
         self._clock.later(seconds, self._finish_operation, action, self._clock.now, fails)
+
+    def _recover_standby(self, stop: Action, node: SimulatedNode) -> None:
+        """PAF starts a crashed standby before its stop, if its start on that node follows (pgsql_notify_pre_stop)."""
+        data = node.data
+        if stop.agent_type != "pgsqlms" or data is None or data.state != CRASHED or data.is_primary:
+            return
+        if any((item.task, item.resource, item.node) == ("start", stop.resource, stop.node) for item in self._waiting):
+            data.state = RUNNING
 
     def _finish_operation(self, action: Action, began: float, fails: bool) -> None:
         if self._is_running(action, began):

@@ -15,11 +15,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from corotui.cluster.finding import DECLARED_DEAD
-from tests.support.simulation.cluster import DATA_LOSS, RESET, SECOND_PRIMARY, SECOND_QUORUM, SimulatedCluster
+from tests.support.simulation.cluster import DATA_LOSS, RESET, SECOND_PRIMARY, SECOND_QUORUM, Harm, SimulatedCluster
 from tests.support.simulation.corosync import DEVICE_PORT, reaches_device
 from tests.support.simulation.data import COPIED, CRASHED, RUNNING, STOPPED
 from tests.support.simulation.layouts import LAYOUTS, Layout, start_cluster
-from tests.support.simulation.node import COROSYNC, SimulatedNode
+from tests.support.simulation.node import COROSYNC, PROMOTED, SimulatedNode
 from tests.support.simulation.programs import Job
 from tests.support.simulation.workstation import Invocation, Workstation
 
@@ -42,6 +42,9 @@ QUERIES = (
     "fence-query",
     "simulate",
     "replication",
+    "fetch-cib",
+    "pacemaker",
+    "scheduler",
 )
 _PAUSE = 60.0
 """The seconds between two faults, and before the operator looks."""
@@ -59,6 +62,11 @@ def _cut_with_qnetd(cluster: SimulatedCluster, nodes: list[SimulatedNode]) -> No
     for node in cluster.nodes.values():
         if node not in nodes:
             node.blocked_ports = frozenset({DEVICE_PORT})
+
+
+def _cut_except_replication(cluster: SimulatedCluster, nodes: list[SimulatedNode]) -> None:
+    cluster.replicates_between_sites = True
+    _cut(cluster, nodes)
 
 
 def _crash(cluster: SimulatedCluster, nodes: list[SimulatedNode]) -> None:
@@ -88,6 +96,7 @@ def _start_by_hand(_: SimulatedCluster, nodes: list[SimulatedNode]) -> None:
 FAULTS: dict[str, Callable[[SimulatedCluster, list[SimulatedNode]], None]] = {
     "cut": _cut,
     "cut-with-qnetd": _cut_with_qnetd,
+    "cut-except-replication": _cut_except_replication,
     "crashes": _crash,
     "dies": _die,
     "stopped": _stop,
@@ -112,6 +121,12 @@ class Emergency:
     @property
     def cluster(self) -> SimulatedCluster:
         return self.workstation.cluster
+
+    @property
+    def ending(self) -> str:
+        """Whether the database runs, and the step that the doctor still offers."""
+        step = self.report["next_step"] or {"code": "nothing"}
+        return f"{'up' if self.cluster.hosts('db') else 'down'}, next: {step.get('code', 'wait')}"
 
     def describe(self) -> str:
         trace = (f"{at:7.1f}  {text}" for at, text in self.cluster.trace[-120:])
@@ -143,6 +158,7 @@ class Emergency:
     def _take(self, step: dict) -> bool:
         """Take a step, and judge its harms. False if it is physical work, which this operator cannot do."""
         known = len(self.cluster.harms), len(self.cluster.data_harms)
+        could_have_known = self._could_have_known()
         fix = None
         self.steps.append(step.get("code", "wait"))
         if "wait_for" in step:
@@ -158,24 +174,29 @@ class Emergency:
             return False
         self.cluster.clock.advance(_PAUSE)
         for _, harm in (*self.cluster.harms[known[0] :], *self.cluster.data_harms[known[1] :]):
-            if not self._is_excused(harm.kind, harm.subject, fix):
+            if not self._is_excused(harm, fix, could_have_known=could_have_known):
                 self.violations.append(f"{harm.kind} after {step['code']}")
         return True
 
-    def _is_excused(self, kind: str, subject: str, fix: Invocation | None) -> bool:
+    def _is_excused(self, harm: Harm, fix: Invocation | None, *, could_have_known: bool) -> bool:
+        kind = harm.kind
         impacts = [plan.impact for plan in fix.plans] if fix else []
         is_declared = any(risk.code == DECLARED_DEAD for impact in impacts for risk in impact.risks)
         if kind in (SECOND_QUORUM, SECOND_PRIMARY):
-            return is_declared and not self._could_have_known()
+            return is_declared and not could_have_known
         if kind == DATA_LOSS:
             return any(item.may_lose_data for impact in impacts for item in impact.data)
         if kind == RESET:
-            return any(reset.node == subject for impact in impacts for reset in impact.resets)
+            return any(reset.node == harm.subject for impact in impacts for reset in impact.resets)
         return True
 
     def _could_have_known(self) -> bool:
-        """qnetd's host sees both sites. If a query of it has failed, the doctor must not assume the best."""
-        return any(node.site == 1 and reaches_device(node) for node in self.cluster.nodes.values())
+        """True if qnetd or the replication shows the other site. A failed query of them is no excuse."""
+        nodes = self.cluster.nodes.values()
+        if any(node.site == 1 and reaches_device(node) for node in nodes):
+            return True
+        primaries = [node for node in nodes if node.roles.get("db") == PROMOTED]
+        return any(standby.site != node.site for node in primaries for standby in self.cluster.standbys_of(node))
 
     def _paste(self, node: SimulatedNode, lines: str) -> None:
         """Carry out the printed repairs of PostgreSQL."""
@@ -241,7 +262,8 @@ def emergency_of(seed: int) -> str:
     name, layout = chance.choice(list(EMERGENCY_LAYOUTS.items()))
     kinds = chance.choices(["crashes", "crashes", "dies", "stopped", "started-by-hand"], k=chance.randint(1, 3))
     if chance.random() < 0.3:
-        kinds[-1] = chance.choice(["cut", "cut-with-qnetd"] if layout.has_quorum_device else ["cut"])
+        cuts = ["cut", "cut-except-replication"]
+        kinds[-1] = chance.choice([*cuts, "cut-with-qnetd"] if layout.has_quorum_device else cuts)
     faults = [f"{kind}:{'+'.join(_some_nodes(chance, layout))}" for kind in kinds]
     text = f"{name}/{','.join(faults)}"
     if chance.random() < 0.5:

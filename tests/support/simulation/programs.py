@@ -195,7 +195,7 @@ class Job:
         options = _options(words)
         if "--wait" in options:
             return 0 if self._pacemaker.is_idle else partial(self._crm_resource, *words)
-        if "--meta" in options:
+        if "--meta" in options or "--ban" in options or "-U" in words:
             return self._edit_configuration("crm_resource", *words)
         assert "--cleanup" in options or "--refresh" in options, words
         resources = {options["--resource"]} if "--resource" in options else None

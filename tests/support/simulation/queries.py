@@ -93,11 +93,17 @@ class Queries:
         if role is None:
             return Reply(b"2\0psql: error: connection to server failed\0")
         server = _POSTGRESQL["node2"]
+        if self._node.data is not None and not self._is_streaming(resource):
+            server = server | {"silence": None}
         if role == PROMOTED:
             sender = _POSTGRESQL["node1"]["senders"][0]
             senders = [sender | {"name": node.name} for node in self._cluster.standbys_of(self._node, resource)]
             server = _POSTGRESQL["node1"] | {"senders": senders}
         return Reply(f"0\0{json.dumps(server)}\0".encode())
+
+    def _is_streaming(self, resource: str) -> bool:
+        primaries = [node for node in self._cluster.nodes.values() if node.roles.get(resource) == PROMOTED]
+        return any(self._node in self._cluster.standbys_of(primary, resource) for primary in primaries)
 
     def stored_data(self, resource: str, *_paths: str) -> Sections:
         node = self._node

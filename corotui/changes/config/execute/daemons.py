@@ -41,6 +41,7 @@ from corotui.engine.nodes.node_plan import STARTS, STOPS, NodePlan, ServiceActio
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.observe.supervision import Supervisor
 from corotui.engine.observe.waits import HaltedError
+from corotui.engine.obstacle import StepObstacle
 from corotui.engine.predict.inputs import unapplied_settings
 from corotui.engine.record.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
@@ -192,10 +193,10 @@ def refuse_stop(run: RolloutRun, current: Ring, stopping: Sequence[str]) -> Refu
     return _refused_stop(obstacle, stopping) if obstacle else None
 
 
-def _refused_stop(obstacle: str, stopping: Sequence[str]) -> RefusedError:
+def _refused_stop(obstacle: StepObstacle, stopping: Sequence[str]) -> RefusedError:
     is_one = len(stopping) == 1
     return RefusedError(
-        f"Refused to stop corosync, to protect quorum. {obstacle}",
+        f"Refused to stop corosync, to protect quorum. {obstacle.reason}",
         node=stopping[0] if is_one else None,
         changed="The node is still running." if is_one else "The nodes are still running.",
         next_step="Run `corotui status` to see which votes are missing.",
@@ -587,7 +588,7 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
     failure: CorotuiError | None = None
     for name in names:
         if obstacle := await _ask_to_reload(run):
-            return HaltedError(f"corosync was not reloaded, because {obstacle}", changed="")
+            return HaltedError(f"corosync was not reloaded, because {obstacle.reason}", changed="")
         try:
             await service.reload(await run.shell(name))
         except NodeUnreachableError as error:
@@ -599,7 +600,7 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
     return failure
 
 
-async def _ask_to_reload(run: RolloutRun) -> str:
+async def _ask_to_reload(run: RolloutRun) -> StepObstacle | None:
     """Return the guard's obstacle, if the reload may add votes."""
     plan = run.plan
     supervisor = run.supervisor
@@ -607,7 +608,7 @@ async def _ask_to_reload(run: RolloutRun) -> str:
     adds_node = not all(node.was_in_ring for node in plan.nodes)
     is_depleted = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
     if run.is_rolling_back or not (adds_device or adds_node or is_depleted):
-        return ""
+        return None
     # A node whose Pacemaker shuts down is still a member, but corosync usually stops next.
     sample = await supervisor.check_services()
     leaving = supervisor.nodes_with(DeviationKind.PACEMAKER_STOPPED, DeviationKind.NODE_LOST)

@@ -250,7 +250,7 @@ async def _ask_guard(run: RolloutRun, outlook: Outlook) -> Hold | None:
     is_recovering = run.supervisor.is_disturbed or run.is_rolling_back
     step = GuardedStep(Scenario(ends_maintenance=True), Direction.ROLLBACK if is_recovering else Direction.RETURN)
     if obstacle := await run.guard.ask(step, LiveCluster.of(run.supervisor, outlook)):
-        return Hold(obstacle, "Fix that, then run `corotui recover`, which shows what Pacemaker will do.")
+        return Hold(obstacle.reason, "Fix that, then run `corotui recover`, which shows what Pacemaker will do.")
     return None
 
 

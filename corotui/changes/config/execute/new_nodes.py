@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.changes.config.execute.daemons import nodes_to_restore
-from corotui.changes.config.execute.phases import ask_to_stop, running_pacemaker
+from corotui.changes.config.execute.phases import ask_to_stop, possibly_running_pacemaker
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.inventory import CIB_DIRECTORY, SBD_SETTINGS
 from corotui.cluster.commands import command
@@ -145,7 +145,7 @@ async def restore_new_nodes(run: RolloutRun) -> NodeResults[str]:
     setups = [setup for setup in run.plan.additions.setups if setup.node in touched]
     nodes = _nodes(run, setups)
     # Pacemaker may already have moved services to a new node.
-    running = await running_pacemaker(run, nodes)
+    running = await possibly_running_pacemaker(run, nodes)
     if error := await ask_to_stop(run, [node for node in nodes if node.name in running]):
         return NodeResults({name: error.for_node(name) for name in running})
     run.supervisor.take_down(running)

@@ -20,6 +20,7 @@ from corotui.engine.nodes.node_plan import STOPS, NodePlan
 from corotui.engine.observe.deviations import DeviationKind
 from corotui.engine.observe.settling import IDLE_LIMIT, PAUSE
 from corotui.engine.observe.waits import HaltedError
+from corotui.engine.obstacle import StepObstacle
 from corotui.engine.record.journal import UNDO
 from corotui.engine.step_effect import LiveCluster, witnesses_of
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
@@ -51,9 +52,12 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
     with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
     # A node that an interrupted run took down may be back, and run services again.
-    returned = await running_pacemaker(run, [node for node in with_pacemaker if node.name in supervisor.away])
+    returned = await possibly_running_pacemaker(run, [node for node in with_pacemaker if node.name in supervisor.away])
     asked = [node for node in with_pacemaker if node.name in (*guarded, *returned) or step == UNDO]
-    if error := await ask_to_stop(run, asked):
+    error = await ask_to_stop(run, asked)
+    # After a deviation, the change halts below, which is the better explanation.
+    is_halting = isinstance(error, RefusedError) and bool(supervisor.deviations)
+    if error is not None and not is_halting:
         return NodeResults({node.name: error.for_node(node.name) for node in (asked or stopping)[:1]})
     results = await halt_unless(supervisor.check, guarded)
     if results.failed:
@@ -79,9 +83,9 @@ async def ask_to_stop(run: RolloutRun, nodes: Sequence[NodePlan]) -> CorotuiErro
         obstacle = await _ask_guard(run, scenario, Direction.FORWARD, witnesses_of(run.supervisor))
     except HaltedError as error:
         return error
-    if not obstacle or run.supervisor.deviations:
-        return None  # the caller halts after a deviation
-    what = f"Refused to stop Pacemaker, because {obstacle}"
+    if obstacle is None:
+        return None
+    what = f"Refused to stop Pacemaker, because {obstacle.reason}"
     return RefusedError(what, changed="The node is still running.", next_step="Run `corotui doctor`.")
 
 
@@ -91,7 +95,7 @@ async def ask_to_start(run: RolloutRun, nodes: Sequence[NodePlan]) -> None:
     others = [name for name in witnesses_of(run.supervisor) if name not in down]
     if obstacle := await _ask_guard(run, Scenario(starting=_pacemaker_names(run, nodes)), Direction.RETURN, others):
         line = command("corotui", "start", *(node.name for node in nodes))
-        what = f"Pacemaker was not started, because {obstacle}. Fix that, and run `{line}`"
+        what = f"Pacemaker was not started, because {obstacle.reason}. Fix that, and run `{line}`"
         raise RefusedError(what, changed="corosync is running on the node.")
 
 
@@ -100,7 +104,9 @@ def _pacemaker_names(run: RolloutRun, nodes: Sequence[NodePlan]) -> tuple[str, .
     return tuple(names.get(node.name, node.name) for node in nodes)
 
 
-async def _ask_guard(run: RolloutRun, scenario: Scenario, direction: Direction, nodes: Sequence[str]) -> str:
+async def _ask_guard(
+    run: RolloutRun, scenario: Scenario, direction: Direction, nodes: Sequence[str]
+) -> StepObstacle | None:
     """Return the guard's obstacle. After an earlier stop, agents and standbys get some time to catch up."""
     supervisor = run.supervisor
     if run.is_rolling_back:
@@ -109,10 +115,10 @@ async def _ask_guard(run: RolloutRun, scenario: Scenario, direction: Direction, 
     cluster = LiveCluster(supervisor.shells, supervisor.assumed, nodes)
     limit = IDLE_LIMIT if supervisor.away or len(run.plan.impact.restarted) > 1 else 0.0
 
-    async def wait() -> str:
+    async def wait() -> StepObstacle | None:
         async for _ in attempts(limit, PAUSE):
             obstacle = await run.guard.ask(step, cluster)
-            if not obstacle or (scenario.stopping and supervisor.deviations):
+            if obstacle is None or (scenario.stopping and supervisor.deviations):
                 break
         return obstacle
 
@@ -234,9 +240,19 @@ async def _start_if_allowed(run: RolloutRun, step: str, nodes: Sequence[NodePlan
 
 
 async def running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list[str]:
-    """Return those of these nodes on which Pacemaker is running."""
-    answers = await run.run_on_nodes_quietly([node for node in nodes if node.pacemaker], service.runs_pacemaker)
+    """Return those of these nodes on which Pacemaker is known to be running."""
+    answers = await _query_pacemakers(run, nodes)
     return [name for name, is_running in answers.ok.items() if is_running]
+
+
+async def possibly_running_pacemaker(run: RolloutRun, nodes: Sequence[NodePlan]) -> list[str]:
+    """Return those of these nodes on which Pacemaker is not known to be stopped. Their stop needs the guard."""
+    answers = await _query_pacemakers(run, nodes)
+    return [name for name in answers.by_node if answers.ok.get(name, True)]
+
+
+async def _query_pacemakers(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[bool]:
+    return await run.run_on_nodes_quietly([node for node in nodes if node.pacemaker], service.runs_pacemaker)
 
 
 async def _wait_for_membership(run: RolloutRun, step: str, names: Sequence[str]) -> list[str]:

@@ -1,14 +1,32 @@
-"""Deletes removed nodes from Pacemaker."""
+"""What Pacemaker does not do by itself after a change: forget removed nodes, and announce addresses again."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.execute.waiting import pacemaker_nodes
 from corotui.cluster.limits import joined
 from corotui.engine.observe.deviations import DeviationKind
+from corotui.errors import CorotuiError
 from corotui.ssh.remote_script import RemoteScript
+
+# With that parameter, the monitor of IPaddr2 sends gratuitous ARP (ip_monitor, resource-agents 4.1 and later).
+_ANNOUNCE = RemoteScript(
+    'limit 20 crm_resource --force-check --resource "$2" arp_count_refresh=3 </dev/null >/dev/null 2>&1\n',
+    name="announce-address",
+)
+
+
+async def announce_addresses(run: RolloutRun, addresses: Sequence[tuple[str, str]]) -> None:
+    """Make each node announce an address resource. A failure is only reported, because ARP entries expire anyway."""
+    for node, resource in addresses:
+        is_done = False
+        with suppress(CorotuiError):
+            is_done = (await _ANNOUNCE.run(run.shells.shell(node), resource)).ok
+        if not is_done:
+            run.note(f"{resource} could not be announced. Some clients may not reach it for a few minutes.", node)
 
 
 async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:

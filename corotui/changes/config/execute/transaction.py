@@ -45,7 +45,7 @@ from corotui.changes.config.execute.new_nodes import (
     set_up_new_nodes,
 )
 from corotui.changes.config.execute.phases import halt_unless
-from corotui.changes.config.execute.resources import remove_from_pacemaker
+from corotui.changes.config.execute.resources import announce_addresses, remove_from_pacemaker
 from corotui.changes.config.execute.rollback import (
     ALL_RESTORED,
     describe_rollback,
@@ -337,6 +337,7 @@ async def _failure_logs(run: RolloutRun, names: Iterable[str]) -> dict[str, tupl
 
 async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     """Wait until every member reports the planned state after a start, stop, restart or upgrade."""
+    await announce_addresses(run, change.announces)
     present = change.present
     is_complete = len(present) == len(run.plan.nodes)
     problems: dict[str, str] = {}

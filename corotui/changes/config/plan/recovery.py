@@ -190,6 +190,8 @@ def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) ->
 
 def rollback_overrides(plan: Plan, ring: Ring) -> Overrides:
     """A rollback that stops only nodes that the change has started gives up only a quorum that the change created."""
+    if plan.service_change is not None:  # an existing cluster has been started, and its services rely on that quorum
+        return NO_OVERRIDES
     restarts_member = any(node.rejoins for node in plan.nodes)
     reloads_member = any(node.service_action is ServiceAction.RELOAD for node in plan.nodes)
     lacks_member = any(node.was_in_ring and node.name not in ring.members for node in plan.nodes)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
+from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import pacemaker_starts, stack_of
@@ -19,11 +20,13 @@ from corotui.stack.replication.repair import (
     describe_fatal_start,
     fatal_starts,
     promoted_nodes,
+    unchecked_starts,
 )
-from corotui.stack.replication.stored import DataState, StoredData, query_stored
+from corotui.stack.replication.stored import DataReading, DataState, StoredData, query_stored, read_copies
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 
 _SEE_REPAIR = "Run `corotui doctor`, which prints the repair."
+_SEE_DOCTOR = "Pacemaker fences a node on which it finds a crashed database. Run `corotui doctor`."
 
 
 async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
@@ -34,15 +37,17 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     cib = stack_of(inputs.snapshots).cib
     if not starting or cib is None or not plan.assumed.databases:
         return plan
-    stored = await query_stored(shells, plan.assumed.databases, names)
+    readings = await query_stored(shells, plan.assumed.databases, names)
+    stored = read_copies(readings)
     promoted = promoted_nodes(plan.assumed.pacemaker)
     fatal = fatal_starts(stored, promoted, starting)
     others = [item for item in data_problems(stored, promoted) if item.data.node in starting and item not in fatal]
     warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
-    impact = plan.impact
+    unknowns = [unknown_impact(data.describe(), _SEE_DOCTOR) for data in unchecked_starts(readings, starting)]
+    impact = replace(plan.impact, risks=(*plan.impact.risks, *unknowns))
     if plan.service_change is not None and plan.service_change.quorate:
         present = [*plan.assumed.pacemaker_names.values(), *starting]
-        impact = replace(impact, data=(*impact.data, *first_promotions(cib, stored, present)))
+        impact = replace(impact, data=(*impact.data, *first_promotions(cib, readings, present)))
     refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
     return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)
 
@@ -52,13 +57,15 @@ def refuse_fatal_start(problem: DataProblem) -> Refusal:
     return Refusal(problem.damage.value, f"{describe_fatal_start(problem)}.", next_step=_SEE_REPAIR)
 
 
-def first_promotions(cib: Cib, stored: Sequence[StoredData], present: Sequence[str]) -> Iterator[DataImpact]:
+def first_promotions(cib: Cib, readings: Sequence[DataReading], present: Sequence[str]) -> Iterator[DataImpact]:
     """Yield the risk for each database without a primary that these nodes would promote without the others. Pure."""
     missing = set(cib.node_names.values()).difference(present)
     if not missing:
         return
-    for resource in dict.fromkeys(data.database.resource for data in stored):
-        own = [data for data in stored if data.database.resource == resource]
+    stored = read_copies(readings)
+    for resource in dict.fromkeys(data.database.resource for data in readings):
+        queried = [data for data in readings if data.database.resource == resource]
+        own = read_copies(queried)
         if newer := _newer_copy(own, present):
             yield DataImpact(resource, DataEffect.AT_RISK, f"{newer} has newer data, and would not take part")
             continue
@@ -66,7 +73,7 @@ def first_promotions(cib: Cib, stored: Sequence[StoredData], present: Sequence[s
             continue
         # Any later takeover needed a majority, so one of these nodes would know of it.
         is_majority = len(present) > len(missing)
-        has_read_all = all(data.state is not DataState.UNKNOWN for data in own)
+        has_read_all = len(own) == len(queried) and all(data.state is not DataState.UNKNOWN for data in own)
         if last_primary(resource, cib, stored) in present and (is_majority or has_read_all):
             continue
         yield takeover_impact(resource, cib, stored, present, Sightings())

@@ -16,6 +16,7 @@ from corotui.changes.config.plan.report import (
     step_sentences,
 )
 from corotui.changes.config.plan.returning_data import with_data_checks
+from corotui.changes.config.plan.split_stop import with_remaining_partition
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
@@ -26,6 +27,7 @@ from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.node_plan import STOPS, ConfAction, ServiceAction
 from corotui.engine.predict.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.engine.predict.inputs import PlanInputs, ServiceActions, running_diff
+from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation, refuse_stopped, take_situation
 from corotui.engine.predict.votes import awaited_nodes, is_quorate_with, quorum_during_stops, stop_groups
 from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder
@@ -63,6 +65,7 @@ async def plan_service_change(
     situation = await take_situation(shells, cluster, conf, facts, needed, options, request.repairs)
     plan = make_service_plan(situation, chosen, request)
     plan = await with_prediction(plan, shells, plan_context(plan, situation.inputs))
+    plan = with_remaining_partition(plan, stack_of(situation.inputs.snapshots))
     return await with_data_checks(plan, shells, situation.inputs)
 
 

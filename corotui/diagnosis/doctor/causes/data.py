@@ -34,11 +34,13 @@ from corotui.stack.replication.repair import (
     running_primary,
     stop_command,
     suspension_command,
+    unchecked_starts,
     unlock_command,
 )
-from corotui.stack.replication.stored import DataState, StoredData
+from corotui.stack.replication.stored import DataReading, DataState, StoredData, UnreadData
 
 DISK_FULL = "data-disk-full"
+UNREAD = "data-unread"
 STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
 HELD = "repair-hold"
@@ -55,6 +57,7 @@ _CONSEQUENCES = {
     DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
     DataDamage.UNCOMPARED: "It may have diverged, so it must not rejoin yet.",
 }
+_WAL_REMOVED = "It cannot catch up. To keep that from recurring, use a replication slot or raise wal_keep_size."
 
 
 def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
@@ -63,13 +66,15 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     all_problems = problems_in(context)
     problems = [item for item in all_problems if not _is_being_recovered(context, view, item)]
     added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
-    added += _suspensions(context, view)
+    unread = list(_unread_data(context))
+    added += (*unread, *_suspensions(context, view))
     if view is not None:
         added += _failed_stops(context, view)
         added += _unsafe_returns(context, view)
-        added += _own_constraints(view, context.stored, all_problems)
+        added += _own_constraints(context, view, all_problems)
         findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
     waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
+    waiting.update(finding.node for finding in unread if finding.node)
     others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
     errors = [finding for finding in added if finding.severity is Severity.ERROR]
     warnings = [finding for finding in added if finding not in errors]
@@ -149,6 +154,25 @@ def _without_starts(finding: Finding, nodes: set[str]) -> Finding:
     return replace(finding, remedies=tuple(map(offered, finding.remedies)))
 
 
+def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
+    """A start of Pacemaker would be refused on these nodes, and so would the end of a hold."""
+    for node in context.nodes:
+        for data in node.unread_data:
+            is_unchecked = not node.facts.pacemaker_running and bool(unchecked_starts([data], [data.node]))
+            if not is_unchecked and data.node not in data.database.held_nodes:
+                continue
+            test = command("runuser", "-u", data.database.user, "--", f"{data.database.programs}/pg_controldata")
+            manual = f"Run `{test} {command(data.database.data)}` on {node.name}. If that hangs, check the storage."
+            yield Finding(
+                Severity.ERROR,
+                UNREAD,
+                f"{node.name} must not rejoin yet, because {data.describe()}.",
+                node=node.name,
+                why="If the database has crashed, Pacemaker would fence the node.",
+                remedies=(Remedy(f"make the data on {node.name} readable", node.name, manual=manual),),
+            )
+
+
 def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:
     for data in context.stored:
         if data.full_path:
@@ -168,7 +192,7 @@ def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:
 def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, problem: DataProblem) -> Finding:
     data = problem.data
     node = _node_of(context, data)
-    why = _CONSEQUENCES[problem.damage]
+    why = _WAL_REMOVED if problem.lacks_wal else _CONSEQUENCES[problem.damage]
     if fatal_starts(context.stored, _promoted(context), [data.node]) and not node.facts.pacemaker_running:
         why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
     if problem.newer:
@@ -329,14 +353,14 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
     """A node that was lost as the primary keeps its promotion score, which a demotion would have lowered."""
     if not any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes):
         return
-    read = {data.node for data in context.stored}
+    reached = {data.node for data in context.stored} | {data.node for data in context.unread_data}
     for data in context.stored:
         database = data.database
         if running_primary(context.stored, database.resource) is not data or not database.is_paf:
             continue
         for node in view.state.members:
             was_primary = view.cib.promotion_score(database.resource, node.name) == _PAF_PRIMARY_SCORE
-            if not was_primary or node.online or node.name in (*read, *database.unprobed_nodes):
+            if not was_primary or node.online or node.name in (*reached, *database.unprobed_nodes):
                 continue
             yield Finding(
                 Severity.WARNING,
@@ -358,14 +382,18 @@ def _is_effect_of_hold(view: PacemakerView, finding: Finding) -> bool:
 
 
 def _is_repaired(
-    stored: Sequence[StoredData], problems: Sequence[DataProblem], resources: Sequence[str], node: str
+    context: DiagnosisContext, problems: Sequence[DataProblem], resources: Sequence[str], node: str
 ) -> bool:
     """True unless a database among the resources needs a repair on the node, or could not be read there."""
-    doubtful = [problem.data for problem in problems]
-    doubtful += [data for data in stored if data.state is DataState.UNKNOWN]
-    databases = [data for data in stored if data.database.resource in resources]
-    was_read = not databases or any(data.node == node for data in databases)
-    return was_read and not any(data.node == node and data in doubtful for data in databases)
+    readings: list[DataReading] = [*context.stored, *context.unread_data]
+    if not any(data.database.resource in resources for data in readings):
+        return True
+    own = [data for data in readings if data.database.resource in resources and data.node == node]
+    damaged = [problem.data for problem in problems]
+    for data in own:
+        if isinstance(data, UnreadData) or data.state is DataState.UNKNOWN or data in damaged:
+            return False
+    return bool(own)
 
 
 def _release(view: PacemakerView, hold: Location) -> Remedy:
@@ -382,12 +410,12 @@ def _release(view: PacemakerView, hold: Location) -> Remedy:
 
 
 def _own_constraints(
-    view: PacemakerView, stored: Sequence[StoredData], problems: Sequence[DataProblem]
+    context: DiagnosisContext, view: PacemakerView, problems: Sequence[DataProblem]
 ) -> Iterator[Finding]:
     """Yield a finding for each constraint that corotui has added."""
     for hold in _holds(view):
         resources = [resource.name for resource in view.members(hold.resource)]
-        is_repaired = _is_repaired(stored, problems, resources, hold.node)
+        is_repaired = _is_repaired(context, problems, resources, hold.node)
         is_online = any(node.name == hold.node and node.online for node in view.state.nodes)
         is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
         yield Finding(

@@ -13,9 +13,9 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.monitor.data_at_stake import data_at_stake
+from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.liveness import LifeProbes, LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.model import NodeView
 from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
 from corotui.stack.pacemaker.commands import pause_command, resumption_remedy
 from corotui.stack.pacemaker.data_loss import describe_data
@@ -214,15 +214,3 @@ def _dead_node_remedy(
         pacemaker_change=PacemakerChange.CONFIRM_DEAD,
         pacemaker_nodes=names,
     )
-
-
-def quorum_commands(view: NodeView) -> Iterator[str]:
-    """Yield the commands that give this node's partition quorum, until corosync restarts."""
-    lacking = (view.quorum or 0) - (view.total_votes or 0)
-    if lacking > 0 and view.device is not None:
-        # corosync keeps expecting the votes of a quorum device, whatever `corosync-quorumtool -e` sets.
-        yield command("corosync-quorumtool", "-v", str((view.votes or 0) + lacking))
-    elif lacking > 0:
-        yield command("corosync-quorumtool", "-e", str(view.total_votes))
-    if "WaitForAll" in view.flags:
-        yield command("corosync-cmapctl", "-s", "quorum.cancel_wait_for_all", "u8", "1")

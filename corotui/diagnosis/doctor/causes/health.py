@@ -83,6 +83,9 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
         why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."
         remedy = hold_remedy(view.state, resource, node)
+    elif replica.lacks_wal:
+        why += " It cannot catch up. Once it is stopped, the doctor prints its repair."
+        remedy = hold_remedy(view.state, resource, node)
     return Finding(
         Severity.WARNING,
         STANDBY_UNFIT,

@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_e
 from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resources import STOPPED, UNCLEAN, pacemaker_findings
+from corotui.monitor.resources import RUNS_TWICE, STOPPED, UNCLEAN, pacemaker_findings, split_findings
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
@@ -51,6 +51,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     view = pacemaker_view(context)
     if view is not None and state.standing is PacemakerStatus.KNOWN:
         surplus = surplus_members(state, [node.conf for node in context.nodes if node.conf is not None])
+        yield from split_findings(state, context.ring)
         yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate, surplus=surplus)
         yield from placement.running_elsewhere(view)
         yield from services.unchecked_findings(view)
@@ -191,12 +192,13 @@ def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> lis
     same is true of a failure in maintenance mode, in which daemons are often stopped on purpose.
     """
     view = pacemaker_view(context)
+    is_split = view is not None and any(resource.is_split for resource in view.state.resources)
     unrecovered = []
     if view is not None and view.state.maintenance:
         unrecovered = [item.name for item in view.state.needed_resources if view.failures(item) and not item.is_serving]
 
     def position(finding: Finding) -> int:
-        if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS):
+        if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS) or (is_split and finding.code == RUNS_TWICE):
             return 0
         if finding.code == UNCLEAN and view is not None and fencing.fencing_obstacle(view, finding.node or ""):
             return 1

@@ -62,7 +62,7 @@ def _sign(view: PacemakerView, resource: Resource, node: str, host: PacemakerHos
     for other in view.state.resources:
         twin = view.config(other)
         is_same = (config.unit and twin.unit == config.unit) or (directory and exclusive_directory(twin) == directory)
-        if node in other.nodes and (other is resource or is_same):
+        if node in (*other.nodes, *other.elsewhere) and (other is resource or is_same):
             return None
     if any(location.node == node and not location.is_probed for location in view.locations(resource)):
         return None
@@ -184,6 +184,15 @@ def misplaced_findings(view: PacemakerView) -> Iterator[Finding]:
                 ),
             ),
         )
+
+
+def is_address_of_split(context: DiagnosisContext, finding: Finding) -> bool:
+    """True for a duplicate address that another partition's Pacemaker has added, and would add again."""
+    view = pacemaker_view(context)
+    if view is None or finding.code != "address-twice":
+        return False
+    split = [resource for resource in view.state.resources if resource.is_split]
+    return any(view.config(resource).parameters.get("ip") == finding.place for resource in split)
 
 
 def with_address_owner(context: DiagnosisContext, finding: Finding) -> Finding:

@@ -36,6 +36,7 @@ from corotui.monitor import pmxcfs
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.resources import partition_stop
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import diagnostic_event, line_event, lines_of_kind
@@ -64,13 +65,7 @@ def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
         if finding.code == SEPARATE_RINGS and configured:
             yield finding
         if finding.code == SPLIT_BRAIN:
-            rings = dict.fromkeys(view.members for view in context.ring.nodes if view.quorate)
-            stops = " or ".join(f"`corotui stop {' '.join(members)}`" for members in rings)
-            manual = (
-                f"Stop only the partition whose changes you can afford to lose: {stops}. "
-                "Then fix the cause of the split and start the stopped nodes again."
-            )
-            yield replace(finding, remedies=(Remedy("stop one partition", privileged=False, manual=manual),))
+            yield replace(finding, remedies=(partition_stop([view for view in context.ring.nodes if view.quorate]),))
 
 
 def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:

@@ -136,7 +136,9 @@ def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequen
 def obstacle_remedies(view: PacemakerView, resource: Resource, obstacles: Sequence[Obstacle]) -> tuple[Remedy, ...]:
     """Return the remedies for the obstacles. Each of them is enough to give the resource a node."""
     remedies = (remedy for obstacle in obstacles for remedy in _remedies(view, resource, obstacle, obstacles))
-    return tuple(dict.fromkeys(remedies))[:3]
+    # The end of a ban brings the service back on another node at once, which is more urgent than any repair.
+    ordered = sorted(dict.fromkeys(remedies), key=lambda item: item.pacemaker_change is not PacemakerChange.CLEAR_BANS)
+    return tuple(ordered[:3])
 
 
 def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:

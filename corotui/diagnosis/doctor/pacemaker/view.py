@@ -134,6 +134,12 @@ class PacemakerView:
         """True if the scheduler starts a stopped resource. Its recorded failures are then no obstacle."""
         return not resource.nodes and self.scheduler.will_run(resource.name)
 
+    def will_fence(self, node: str) -> bool:
+        """True if the fencing of an unclean node is running or scheduled, or if the scheduler could not be asked."""
+        if node in self.state.pending_fencing or node in self.scheduler.fence_reasons:
+            return True
+        return self.state.fences and self.scheduler.allowed_nodes is None
+
     def attribute(self, node: str, name: str) -> str | None:
         """Return a node attribute, or None if it is not set."""
         return self.cib.attributes.get(node, {}).get(name)

@@ -1,0 +1,44 @@
+"""Combines the states of the Pacemakers of a split cluster, each of which may run every resource. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from corotui.cluster.phrasing import format_list
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+
+
+def with_partitions(state: Pacemaker, others: Iterable[Pacemaker]) -> Pacemaker:
+    """Return the state with what the other partitions run. A state of the same partition adds nothing."""
+    own = {node.name for node in state.nodes if node.online}
+    elsewhere: dict[str, set[str]] = {}
+    for other in others:
+        if other.standing is not PacemakerStatus.KNOWN:
+            continue
+        # A partition still lists the resources of the nodes that it has lost.
+        online = {node.name for node in other.nodes if node.online} - own
+        for resource in other.needed_resources:
+            if _is_exclusive(resource):
+                elsewhere.setdefault(resource.name, set()).update(online.intersection(resource.serving))
+    if not any(elsewhere.values()):
+        return state
+    resources = [replace(item, elsewhere=tuple(sorted(elsewhere.get(item.name, ())))) for item in state.resources]
+    return replace(state, resources=tuple(resources))
+
+
+def _is_exclusive(resource: Resource) -> bool:
+    """An ordinary clone is meant to run everywhere."""
+    return resource.needs_promotion or not resource.is_clone
+
+
+def describe_splits(state: Pacemaker) -> Iterator[str]:
+    """Yield a sentence for the services that several partitions run, by their nodes."""
+    services: dict[tuple[str, ...], dict[str, None]] = {}
+    for resource in state.needed_resources:
+        if resource.is_split:
+            nodes = tuple(sorted({*resource.serving, *resource.elsewhere}))
+            services.setdefault(nodes, {})[state.service_of(resource).name] = None
+    for nodes, names in services.items():
+        yield f"{format_list(nodes, most=4)} each run {format_list(list(names), most=4)}."
