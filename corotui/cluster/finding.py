@@ -302,6 +302,18 @@ def without_guarded_commands(finding: Finding) -> Finding:
     return replace(finding, remedies=tuple(remedies))
 
 
+def referring_to_doctor(finding: Finding) -> Finding:
+    """Return a finding of a command that cannot run a fix, with the doctor in place of the guarded commands."""
+    remedies = []
+    for remedy in finding.remedies:
+        if remedy.is_guarded or remedy.has_own_checks:
+            manual = "Run `corotui doctor`, which checks this fix before it applies it."
+            remedies.append(Remedy(remedy.title, manual=manual))
+        else:
+            remedies.append(remedy)
+    return replace(finding, remedies=tuple(remedies))
+
+
 def _deciding_evidence(finding: Finding) -> tuple[Evidence, ...]:
     nodes: dict[tuple[str, str], list[str]] = {}
     for item in finding.evidence:

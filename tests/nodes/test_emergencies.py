@@ -83,7 +83,7 @@ WEB = """cibadmin --replace --scope resources --xml-text '<resources><group id="
 <primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes id="vip-options">
 <nvpair id="vip-ip" name="ip" value="{address}"/></instance_attributes></primitive>
 <primitive id="server" class="ocf" provider="pacemaker" type="Dummy"/></group></resources>'
-crm_attribute -n no-quorum-policy -v ignore; crm_resource --wait"""
+crm_attribute -n stonith-enabled -v false; crm_attribute -n no-quorum-policy -v ignore; crm_resource --wait"""
 CUT = "nft 'add table inet cut; add chain inet cut in { type filter hook input priority -10; udp dport 5405 drop; }'"
 
 
@@ -94,7 +94,7 @@ def known_mac(address: str) -> str:
 
 
 def test_split_without_fencing_ends_with_the_clients_on_the_remaining_node(practice_factory):
-    practice = practice_factory(nodes=2, bare=False, pacemaker=True, bmc=True)
+    practice = practice_factory(nodes=2, bare=False, pacemaker=True)
     assert corotui("apply", practice.directory, "--yes").returncode == 0
     running_resources(practice, "node1", ["node1", "node2"])
     address = virtual_address(practice)

@@ -57,7 +57,14 @@ def test_unclean_node_is_started_instead_of_awaited_if_fencing_is_disabled() -> 
     assert emergency.ending == "up, next: nothing"
 
 
-@pytest.mark.parametrize("name", ["trio/crashes:node2+node3", "four/crashes:node4,crashes:node3,dies:node2"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "trio/crashes:node2+node3",
+        "four/crashes:node4,crashes:node3,dies:node2",
+        "four/crashes:node1+node3+node4,dies:node3+node4",
+    ],
+)
 def test_nodes_that_return_to_a_survivor_without_quorum_restore_the_service(name: str) -> None:
     assert follow_safely(name).cluster.hosts("db")
 

@@ -10,6 +10,7 @@ from enum import IntEnum
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
+from corotui.cluster.finding import referring_to_doctor
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring_document
 from corotui.monitor.model import Ring
@@ -30,7 +31,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
         return state
     out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time())
-    out.findings(ring.findings, title="")
+    out.findings(ring.findings if out.verbose else list(map(referring_to_doctor, ring.findings)), title="")
     out.refer_to_manual(ring.findings)
     return ring_exit_code(ring)
 

@@ -95,7 +95,7 @@ def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
         rows += context.note(*remedy.shown_commands, first=faint(f"   {remedy.prompt} "))
         if remedy.undo:
             rows += context.note(remedy.undo, first="   ")
-    if remedy.risk is not Risk.NONE and remedy.consequence:
+    if remedy.consequence and (remedy.risk is not Risk.NONE or (context.shows_commands and remedy.is_guarded)):
         rows += context.text(remedy.consequence, style="needs", first="   ")
     return rows
 

@@ -91,13 +91,15 @@ async def _probe_through_pacemaker(
     """Return what the fence devices and the replicated services of Pacemaker's configuration show."""
     if state is None or state.standing is PacemakerStatus.UNUSED:
         return dict.fromkeys(missing, LifeProbes())
-    cib = await _fetch_any_cib(askers)
+    cib = await _fetch_any_cib(askers, state.asked)
     if isinstance(cib, Unread):
         return dict.fromkeys(missing, LifeProbes(unread=(cib,)))
     resources = [resource for resource in state.service_resources if resource.is_clone]
+    online = {node.name for node in state.nodes if node.online}
+    members = askers.for_nodes(name for name in askers.ok if names.get(name, name) in online)
     powers, replications = await asyncio.gather(
         gather_or_raise([_query_power(name, askers, names, state, cib, power_limit) for name in missing]),
-        gather_or_raise([_query_replication(resource, askers, names, cib) for resource in resources]),
+        gather_or_raise([_query_replication(resource, members, names, cib) for resource in resources]),
     )
     unread = tuple(answer for replication in replications for answer in replication.unread)
     probes = {}
@@ -107,8 +109,9 @@ async def _probe_through_pacemaker(
     return probes
 
 
-async def _fetch_any_cib(askers: Shells) -> CibCopy | Unread:
-    for shell in askers.ok.values():
+async def _fetch_any_cib(askers: Shells, preferred: str) -> CibCopy | Unread:
+    """A node without a running Pacemaker has only its stored copy, which may be old."""
+    for shell in sorted(askers.ok.values(), key=lambda shell: shell.node != preferred):
         with suppress(CorotuiError):
             return await fetch_cib(shell)
     return Unread("Pacemaker's configuration, which has its fence devices, could not be read")

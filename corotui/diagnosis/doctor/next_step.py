@@ -56,6 +56,8 @@ class _Urgency(IntEnum):
     ERROR = auto()
     UNEXPLAINED_OUTAGE = auto()
     """Any other error may be its cause."""
+    SPARE_VOTE = auto()
+    """The quorum device has failed, but the nodes have quorum without it."""
     MISSING_NODES = auto()
     """The cluster waits for nodes that only physical work can bring back."""
     PROTECTION = auto()
@@ -98,7 +100,8 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
-    urgency = partial(_urgency, is_forced=is_forced, may_be_split=bool(objections_to_declaring(context)))
+    may_be_split = bool(objections_to_declaring(context))
+    urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
     chosen = min(candidates, key=urgency, default=None)
     awaited = _progress(context, findings, state, view)
     if not awaited:
@@ -121,9 +124,12 @@ def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
     return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
 
 
-def _urgency(finding: Finding, *, is_forced: bool, may_be_split: bool) -> _Urgency:
-    if is_forced and finding.code.startswith(("qdevice-", "qnetd-")):
+def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_split: bool) -> _Urgency:
+    is_device_fault = finding.code.startswith(("qdevice-", "qnetd-"))
+    if is_device_fault and is_forced:
         return _Urgency.QUORUM_DEVICE
+    if is_device_fault and is_quorate and finding.severity is Severity.ERROR:
+        return _Urgency.SPARE_VOTE
     changes = [remedy.pacemaker_change for remedy in finding.remedies]
     if PacemakerChange.CONFIRM_DEAD in changes:
         return _Urgency.DEAD_NODE

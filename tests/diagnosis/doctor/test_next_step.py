@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import time
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
@@ -14,7 +15,7 @@ from corotui.changes.fix.impact import changes_settings, scenario_of
 from corotui.changes.fix.result import still_present
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
-from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity, referring_to_doctor
 from corotui.cluster.model import ServiceChecks
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
@@ -26,18 +27,22 @@ from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.health import cluster_health
+from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
-from corotui.monitor.resources import STILL_RUNNING_RISK, with_pacemaker
+from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN, pacemaker_findings, with_pacemaker
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import pause_command
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support.cibs import edited, without
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import (
     CLUSTER,
+    DANGEROUS_COMMANDS,
     assert_held_to_the_rules,
     conf_of,
     no_sleep,
@@ -46,6 +51,7 @@ from tests.support.recorded_evidence import (
 )
 from tests.support.stored_data import OUTPUTS
 
+FIXTURES = Path(__file__).parents[2] / "fixtures"
 INSTANCE = ".//resource[@id='pgsql']/node[@name='{}']"
 HOLD = ET.tostring(RepairHold("pgsql-clone", "node1").to_xml(), encoding="unicode")
 LISTENER = 'LISTEN 0 5 *:5432 *:* users:(("postgres",pid=7,fd=3))\n/proc/7/environ:OCF_RESOURCE_INSTANCE=pgsql'
@@ -425,3 +431,10 @@ async def test_first_promotion_is_awaited_after_a_start(scene: Scene, age: int, 
 )
 def test_forced_quorum_on_proxmox_is_one_that_corosync_accepts(view: dict, line: str) -> None:
     assert list(quorum_commands(NodeView("node1", True, 0.0, votes=1, **view), is_proxmox=True)) == [line]
+
+
+def test_status_refers_to_the_doctor_instead_of_printing_a_confirmation() -> None:
+    state = parse_status((FIXTURES / "pacemaker/fencing-fails-3.0.xml").read_text(), 0.0)
+    (unclean,) = [item for item in pacemaker_findings(state, merge_views([], ExpectedRing(()))) if item.code == UNCLEAN]
+    assert DANGEROUS_COMMANDS.search(str(unclean))
+    assert not DANGEROUS_COMMANDS.search(str(referring_to_doctor(unclean)))

@@ -146,7 +146,8 @@ class Emergency:
             if offers[title] == _REPEATS:
                 self._judge_repetition(step, title)
                 return
-            if not self._take(step):
+            may_pass = self.has_failing_query and offers[title] == 1  # the query may work the next time
+            if not self._take(step) and not may_pass:
                 return
 
     def _judge_repetition(self, step: dict, title: str) -> None:
