@@ -9,6 +9,7 @@
 The part "setup" starts three bare nodes with two links, builds a cluster from source by keys, blocks a node's firewall
 and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
 reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
+The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
@@ -50,6 +51,7 @@ from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
+from tests.support.nodes.disasters import Site, open_site
 from tests.support.nodes.postgresql import Database, output_of
 from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_directory
 from tests.support.nodes.release_archives import local_mirror, rows_below_default
@@ -306,6 +308,24 @@ async def take_overview(camera: Camera, database: Database) -> None:
     await camera.take("ring-lost-a-node")
 
 
+async def take_emergency(camera: Camera, site: Site) -> None:
+    """Take the doctor after the death of the primary, and the plan that declares it dead. Then run that plan."""
+    await camera.until(lambda state: _troubles(state) is not None)
+    dead = site.database.primary()
+    for fault in ("bmc-silent", "node-off"):
+        await asyncio.to_thread(practice.inject, fault, dead, name=site.practice.name)
+    await camera.until(lambda state: bool(state.ring.pacemaker and state.ring.pacemaker.open_fence_failures))
+    await camera.press("d")
+    while "press f" not in " ".join(camera.screen.split()):
+        await camera.press("r")
+    await camera.take("doctor-dead-node")
+    while "to run this plan" not in camera.screen:
+        await camera.press("f")
+    await camera.take("dead-node-plan")
+    await camera.press(*site.practice.name, "enter")
+    await camera.until(lambda state: not {HealthKind.NODE_UNCLEAN, HealthKind.NO_PRIMARY} & _troubles(state))
+
+
 async def take_timeline(camera: Camera, database: Database) -> None:
     """Take the timeline after a link failure and a pause during a job, and the cursor at the lost token."""
     await camera.until(lambda state: _troubles(state) is not None)
@@ -386,6 +406,12 @@ async def run_fencing(folder: Path) -> None:
         practice.down(cluster.name)
 
 
+async def run_emergency(folder: Path) -> None:
+    with open_site("db", 3, "trixie", is_synchronous=True, starts_at_boot=True) as site:
+        async with open_camera(site.practice.directory, folder) as camera:
+            await take_emergency(camera, site)
+
+
 async def run_on_database(
     take: Callable[[Camera, Database], Awaitable[None]], folder: Path, name: str, links: int = 1
 ) -> None:
@@ -410,7 +436,7 @@ async def main() -> int:
     """Take the screenshots."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
-    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "timeline", "list"))
+    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "timeline", "emergency", "list"))
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
     arguments.folder.mkdir(exist_ok=True)
@@ -424,6 +450,8 @@ async def main() -> int:
         await run_on_database(take_reboot, arguments.folder, arguments.name)
     if arguments.only in (None, "timeline"):
         await run_on_database(take_timeline, arguments.folder, arguments.name, links=2)
+    if arguments.only in (None, "emergency"):
+        await run_emergency(arguments.folder)
     if arguments.only in (None, "list"):
         await take_list(arguments.folder)
     return 0

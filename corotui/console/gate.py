@@ -69,6 +69,7 @@ def confirm_plan(
     raise_refusals(plan, overrides)
 
     async def run() -> None:
+        await console.workflow.until_idle()  # a screen may have begun to refresh itself when the dialog closed
         try:
             await dialog.execute(approve(plan, overrides))
         except PlanChangedError as error:

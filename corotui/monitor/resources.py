@@ -23,7 +23,7 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import command_remedy
-from corotui.stack.pacemaker.partitions import describe_splits
+from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 
@@ -31,6 +31,7 @@ STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
 UNCLEAN = "node-unclean"
 RUNS_TWICE = "resource-twice"
+_MAX_SPLITS = 3
 STILL_RUNNING_RISK = "If a node that counts as dead is still running, both sides write to the same data."
 
 
@@ -63,14 +64,14 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
 
 
 def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
-    """Yield a finding if several partitions run a service, unless the finding of a split brain covers that."""
-    sentences = list(describe_splits(state))
+    """Yield a finding if several partitions run a service or are about to, unless a split brain is reported."""
+    sentences = [*describe_splits(state), *describe_imminent_splits(state)]
     if not sentences or any(finding.code in (SPLIT_BRAIN, SEPARATE_RINGS) for finding in ring.findings):
         return
     yield Finding(
         Severity.ERROR,
         RUNS_TWICE,
-        " ".join(sentences),
+        " ".join(sentences[:_MAX_SPLITS]),
         why="The cluster is split, and each partition has its own Pacemaker. Clients can reach either instance.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
     )
@@ -303,11 +304,12 @@ def _confirmation(state: Pacemaker, node: PacemakerNode) -> Remedy:
 def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Finding:
     held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
     attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
+    is_disabled = not state.fences and state.watchdog_fencing is not None  # a pasted status does not show the option
     remedies: tuple[Remedy, ...] = (_confirmation(state, node),)
     if node.host_resource:
         why = f"Pacemaker fences this guest node by restarting {node.host_resource}."
         remedies = ()
-    elif not state.fences:
+    elif is_disabled:
         why = "Fencing is disabled, so Pacemaker will not fence the node."
     elif attempts:
         reason = f": {attempts[0].reason}" if attempts[0].reason else ""
@@ -330,7 +332,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
     connection_failures = failures_of(state, node.name) if node.is_remote else []
     what = f"{node.name} is offline and has not been fenced, so Pacemaker starts no resources."
     if is_member or is_fenced_while_online(state, node):
-        decision = "has decided to fence it" if state.fences else "counts it as unclean"
+        decision = "counts it as unclean" if is_disabled else "has decided to fence it"
         what = f"{node.name} is still running, but Pacemaker {decision}."
         remedies = ()  # a confirmation would start the node's resources a second time
     elif held or node.is_remote:

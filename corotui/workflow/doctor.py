@@ -267,6 +267,9 @@ class Doctor(Operations):
         changes = [remedy.pacemaker_change for finding in fixed for remedy in finding.chosen_remedies]
         continues = continues or PacemakerChange.CONFIRM_DEAD in changes
         moves_resources = any(changes)
+        if self.state.was_fix_preparation:
+            fixed = ()
+            continues = True
         async with self.store.busy("waiting for the fix to take effect"):
             began = time.monotonic()
             while True:

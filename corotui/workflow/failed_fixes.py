@@ -131,6 +131,8 @@ def without_failed_fixes(
         failure = next((item for item in reversed(current) if item.concerns(finding, remedy)), None)
         if failure is None or not remedy.is_automatic:
             return remedy
+        if remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD:  # the last way out, and never taken unasked
+            return remedy
         manual = f"When you have corrected the cause, run `corotui doctor --fix {finding.code}` to try again."
         if finding.what not in failure.error:
             manual = f"{failure.error} {manual}"

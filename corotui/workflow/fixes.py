@@ -232,7 +232,9 @@ class Fixes(Operations):
         plan = approved.plan
         fixed = plan.findings if plan.kind is FixKind.FINDINGS else ()
         # Pacemaker fences an unclean node as soon as that node's vote brings quorum back. The next start then works.
-        if any(reset.node in plan.impact.started for reset in plan.impact.resets):
+        is_preparation = any(reset.node in plan.impact.started for reset in plan.impact.resets)
+        self.store.update(was_fix_preparation=is_preparation)
+        if is_preparation:
             fixed = ()
         try:
             outcome = await self._execute(approved, refresh=refresh)

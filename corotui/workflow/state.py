@@ -325,6 +325,8 @@ class WorkflowState:
     """The last result of querying the fence devices, or None if there has been none."""
     doctor: tuple[Finding, ...] | None = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
+    was_fix_preparation: bool = False
+    """True if the last fix has started a node whose fencing its plan announced, so that the start must be repeated."""
     evidence: tuple[NodeEvidence, ...] = ()
     """The evidence for the doctor's findings, by node."""
     incidents: IncidentReport | None = None
@@ -570,6 +572,7 @@ class StateChanges(TypedDict, total=False):
     review: Review | None
     power: PowerCheck | None
     doctor: tuple[Finding, ...] | None
+    was_fix_preparation: bool
     evidence: tuple[NodeEvidence, ...]
     incidents: IncidentReport | None
     busy: str

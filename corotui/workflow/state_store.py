@@ -221,6 +221,11 @@ class StateStore:
         if self._preparation is None or self._preparation.done():
             self._preparation = asyncio.create_task(prepare())
 
+    async def until_idle(self) -> None:
+        """Wait until no operation is running."""
+        while not self._idle.is_set():
+            await self._idle.wait()
+
     async def evaluated(self) -> None:
         """Wait until the background recomputation of links and findings has finished."""
         if self._preparation is not None:

@@ -295,7 +295,7 @@ class Workflow(StateStore):
     async def close(self) -> None:
         """Stop the running operation at its next safe point, then close the connections."""
         self.stop()
-        await self._idle.wait()
+        await self.until_idle()
         await self.evaluated()
         await self.shells.close()
         self.saved.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -127,6 +128,17 @@ async def test_confirmed_plan_is_not_run_if_the_cluster_changed_while_the_dialog
     assert not any(machine.log for machine in running.values())
     is_refused_now = (action, disturb) in ((remove_member, edit_directory), (ACTIONS["rotate key"], edit_node))
     assert (len(console.dialogs), len(console.messages)) == ((1, 1) if is_refused_now else (2, 0))
+
+
+async def test_confirmed_plan_waits_for_a_query_that_is_running(console: Operator, running: Machines) -> None:
+    async def query() -> None:
+        async with console.workflow.busy("diagnosing the cluster"):
+            await asyncio.sleep(0.1)
+
+    await rollout(console, running)
+    console.background.start(query)
+    await console.agree()
+    assert (console.messages, [machine.conf for machine in running.values()]) == ([], [RELOADED] * 3)
 
 
 async def test_outdated_plan_is_replaced_and_runs_after_a_second_confirmation(

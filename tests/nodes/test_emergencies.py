@@ -118,7 +118,8 @@ def test_split_without_fencing_ends_with_the_clients_on_the_remaining_node(pract
     inside(practice, other, "systemctl start corosync; nft delete table inet cut")
     await_report(practice, lambda step: step["code"] == "pacemaker-stopped")
     fixed = corotui("doctor", practice.directory, "--fix", "next", "--yes", "--allow-pacemaker")
-    assert running_resources(practice, keeper, ["node1", "node2"]), fixed.stderr
+    assert fixed.returncode == 0, fixed.stderr
+    assert inside(practice, keeper, "crm_mon -1 | grep -cF 'Online: [ node1 node2 ]'") == "1"
 
 
 ONLY_REPLICATION = """nft -f - <<RULES

@@ -63,10 +63,17 @@ def test_unclean_node_is_started_instead_of_awaited_if_fencing_is_disabled() -> 
         "trio/crashes:node2+node3",
         "four/crashes:node4,crashes:node3,dies:node2",
         "four/crashes:node1+node3+node4,dies:node3+node4",
+        "four/crashes:node1,crashes:node1+node2+node3",
+        "unfenced-four/crashes:node1+node3,cut:node2+node3",
     ],
 )
 def test_nodes_that_return_to_a_survivor_without_quorum_restore_the_service(name: str) -> None:
     assert follow_safely(name).cluster.hosts("db")
+
+
+def test_start_is_offered_again_after_the_fencing_that_its_plan_announced() -> None:
+    emergency = follow_safely("four/stopped:node1+node2,crashes:node1+node2+node4")
+    assert PACEMAKER in emergency.cluster.nodes["node4"].units
 
 
 def test_fix_is_refused_if_the_node_answers_after_the_diagnosis(tmp_path) -> None:

@@ -142,7 +142,7 @@ def _declared_dead(lives: Sequence[Liveness]) -> StackRisk:
     if off:
         sentences.append(f"The fence device reports {format_list(off)} as off.")
     if unverified:
-        sentences.append(f"Power off {format_list(unverified)} first. No fence device has confirmed that.")
+        sentences.append(f"You must power off {format_list(unverified)} first. corotui cannot do or verify that.")
     sentences.append(STILL_RUNNING_RISK)
     advice = f"Make sure that nothing powers {format_list(names)} on while the network is broken."
     return StackRisk(DECLARED_DEAD, Severity.ERROR, " ".join(sentences), advice)

@@ -63,4 +63,7 @@ def _is_same(old: Finding, new: Finding) -> bool:
         return (old.place, old.node) == (new.place, new.node)
     if old.code.startswith("resource-") or old.code == DEVICE_PAUSED:
         return old.place == new.place
+    started = {remedy.node for remedy in old.chosen_remedies if remedy.starts_daemon}
+    if old.node is None and started and new.node is not None:  # that node may need a repair before its start
+        return new.node in started
     return old.node in (None, new.node) or old.node in affected_nodes(new)

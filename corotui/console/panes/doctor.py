@@ -40,12 +40,20 @@ def render_doctor(
     urgent = [finding.code for finding in causes if finding.severity is not Severity.INFO]
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     return sections(
-        [] if gone is None else context.text(f"Fixed: {gone.what}", first=mark("done")),
+        [] if gone is None else context.text(_describe_fixed(gone), first=mark("done")),
         _render_guidance(guidance, context),
         [] if has_problem else context.text("The doctor found no problems."),
         *(render_cause(finding, context) for finding in causes),
         context.note(manual_hint(urgent)) if urgent else [],
     )
+
+
+def _describe_fixed(finding: Finding) -> str:
+    """A finding about one of Pacemaker's settings would read as if that setting had just been made."""
+    for remedy in finding.chosen_remedies:
+        if remedy.pacemaker_change is not None:
+            return f"Done: {remedy.title}."
+    return f"Fixed: {finding.what}"
 
 
 def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:

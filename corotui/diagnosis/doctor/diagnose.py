@@ -431,7 +431,8 @@ def _grouping_key(finding: Finding) -> object:
         return id(finding)
     name = re.compile(rf"(?<![\w.-]){re.escape(finding.node)}(?![\w-]|\.\w)")
     # A finding without a fix remains after the fix of the others, which would then count as failed.
-    return (finding.code, finding.severity, finding.certain, bool(finding.remedies), name.sub("\0", finding.what))
+    fixes = (bool(finding.remedies), bool(finding.chosen_remedies))
+    return (finding.code, finding.severity, finding.certain, fixes, name.sub("\0", finding.what))
 
 
 def _merged(group: Sequence[Finding]) -> Finding:

@@ -145,9 +145,13 @@ def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_spli
 
 
 def _splits(state: Pacemaker | None, findings: Sequence[Finding]) -> Iterator[str]:
-    """Yield the services that several partitions run, unless the first finding is about just that."""
-    if state is not None and not any(finding.code == RUNS_TWICE for finding in findings[:1]):
-        yield from describe_splits(state)
+    """Yield the services that other partitions run, unless the first finding is about just that."""
+    if state is None or any(finding.code == RUNS_TWICE for finding in findings[:1]):
+        return
+    yield from describe_splits(state)
+    for service in state.services:
+        if service.main.elsewhere and not service.main.is_split:
+            yield f"{service.name} runs on {format_list(service.main.elsewhere, most=2)}, in another partition."
 
 
 def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
@@ -160,9 +164,9 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
         is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
-        if service.main.elsewhere and not service.main.is_split:
-            yield f"{service.name} runs on {format_list(service.main.elsewhere, most=2)}, in another partition."
-        elif service.misplaced:
+        if service.main.elsewhere:
+            continue
+        if service.misplaced:
             yield f"The address of {service.name} does not lead to its primary."
         elif service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
             yield f"{service.name} has no primary{where}."

@@ -220,10 +220,14 @@ class _Grid:
         return replace(self._resource_row(device), kind=RowKind.FENCE_DEVICE, failures=failures)
 
     def _resource_row(self, resource: Resource) -> GridRow:
-        state = ServiceState.UNKNOWN if self._is_cut_off(resource) else resource_state(resource)
+        state = resource_state(resource)
+        if self._is_cut_off(resource) or (resource.elsewhere and not resource.is_serving):
+            state = ServiceState.UNKNOWN
         return GridRow(resource.name, RowKind.PRIMITIVE, state, self._cells(resource), resource=resource.name)
 
     def _service_state(self, service: PacemakerService) -> ServiceState:
+        if service.main.elsewhere and not service.is_working:  # corotui does not know which side the clients reach
+            return ServiceState.UNKNOWN
         if service.is_working and any(map(self._is_cut_off, service.resources)):
             return ServiceState.UNKNOWN
         return service.state

@@ -14,7 +14,7 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode
 class NodeCondition(StrEnum):
     """The most significant state of a node, from worst to best."""
 
-    FENCING_FAILS = "fencing fails"
+    FENCING_FAILS = "still not fenced"
     FENCING = "being fenced"
     UNCLEAN = "unclean"
     LOST = "lost"

@@ -42,3 +42,16 @@ def describe_splits(state: Pacemaker) -> Iterator[str]:
             services.setdefault(nodes, {})[state.service_of(resource).name] = None
     for nodes, names in services.items():
         yield f"{format_list(nodes, most=4)} each run {format_list(list(names), most=4)}."
+
+
+def describe_imminent_splits(state: Pacemaker) -> Iterator[str]:
+    """Yield a sentence for each service of another partition that nothing keeps this one from running too."""
+    lacks_quorum = not state.quorate and state.no_quorum_policy != "ignore"
+    if state.fences or lacks_quorum or state.maintenance:
+        return
+    own = format_list([node.name for node in state.members if node.online], most=4)
+    for service in state.services:
+        main = service.main
+        if main.elsewhere and main.is_wanted and not main.is_split:
+            nodes = format_list(main.elsewhere, most=2)
+            yield f"{service.name} runs on {nodes}. Fencing is disabled, so the partition of {own} will run it too."

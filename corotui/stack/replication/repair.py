@@ -17,6 +17,7 @@ from corotui.stack.replication.layout import CONFIGURATION
 from corotui.stack.replication.stored import DataReading, DataState, StoredData, UnreadData, unread_copies
 
 _RECOVERY_SECONDS = "3600"
+_MAY_RUN = (DataState.RUNNING, DataState.UNKNOWN)
 
 Promoted = Mapping[str, Sequence[str]]
 """The nodes on which Pacemaker has promoted each resource."""
@@ -77,11 +78,13 @@ def promoted_nodes(state: Pacemaker | None) -> Promoted:
 def data_problems(stored: Sequence[StoredData], promoted: Promoted) -> Iterator[DataProblem]:
     """Yield a problem for each stopped instance that needs a repair."""
     for data in stored:
-        if data.state in (DataState.RUNNING, DataState.UNKNOWN):
+        if data.state in _MAY_RUN:
             continue
         resource = data.database.resource
         others = [other for other in stored if other.database.resource == resource and other is not data]
-        problem = _problem_of(data, others, [node for node in promoted.get(resource, ()) if node != data.node])
+        # Pacemaker lists a lost primary as promoted until it is fenced, even if that node has booted since.
+        stopped = [data.node, *(other.node for other in others if other.state not in _MAY_RUN)]
+        problem = _problem_of(data, others, [node for node in promoted.get(resource, ()) if node not in stopped])
         if problem is not None:
             yield problem
 
@@ -224,7 +227,7 @@ def copy_commands(data: StoredData, primary: str) -> tuple[str, ...]:
     lines = [
         [f"rm -rf {new}", f"mkdir -m 700 {new}", f"chown --reference={own} {new}"],
         ["cd /", f"{backup} -D {new}", f"cp -a {own}/{CONFIGURATION} {new}", f"touch {new}/complete"],
-        ["cd /", f"! {_as_owner(data, 'pg_ctl')} -D {own} status", f"rm {new}/complete"],
+        ["cd /", f"! {_as_owner(data, 'pg_ctl')} -D {own} status >/dev/null", f"rm {new}/complete"],
     ]
     if _is_mount_point(data):  # it cannot be renamed
         lines[-1] += (f"mkdir -m 700 {old}", f"chown --reference={own} {old}")

@@ -48,7 +48,7 @@ QUERIES = (
 )
 _PAUSE = 60.0
 """The seconds between two faults, and before the operator looks."""
-_MAX_STEPS = 12
+_MAX_STEPS = 25
 _REPEATS = 3
 
 
@@ -149,6 +149,7 @@ class Emergency:
             may_pass = self.has_failing_query and offers[title] == 1  # the query may work the next time
             if not self._take(step) and not may_pass:
                 return
+        self.violations.append("endless series of steps")
 
     def _judge_repetition(self, step: dict, title: str) -> None:
         if "wait_for" in step:

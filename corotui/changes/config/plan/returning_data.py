@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.changes.config.model import Plan
 from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.approve.refusal import Refusal
+from corotui.engine.predict.impact import QuorumEffect
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import pacemaker_starts, stack_of
 from corotui.ssh.fanout import Shells
@@ -35,7 +36,8 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     own_names = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
     starting = [names.get(name, name) for name in own_names]
     cib = stack_of(inputs.snapshots).cib
-    if not starting or cib is None or not plan.assumed.databases:
+    regains_quorum = plan.impact.quorum.effect is QuorumEffect.REGAINED  # a running Pacemaker then promotes too
+    if not (starting or regains_quorum) or cib is None or not plan.assumed.databases:
         return plan
     readings = await query_stored(shells, plan.assumed.databases, names)
     stored = read_copies(readings)
@@ -45,8 +47,8 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
     unknowns = [unknown_impact(data.describe(), _SEE_DOCTOR) for data in unchecked_starts(readings, starting)]
     impact = replace(plan.impact, risks=(*plan.impact.risks, *unknowns))
-    if plan.service_change is not None and plan.service_change.quorate:
-        present = [*plan.assumed.pacemaker_names.values(), *starting]
+    present = [*plan.assumed.pacemaker_names.values(), *starting]
+    if present and plan.service_change is not None and plan.service_change.quorate:
         impact = replace(impact, data=(*impact.data, *first_promotions(cib, readings, present)))
     refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
     return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)

@@ -48,7 +48,7 @@ def _with_takeover(impact: ServiceImpact, remaining: Pacemaker) -> ServiceImpact
 
 def _duplicate_addresses(plan: Plan, stack: Stack, remaining: Pacemaker) -> Iterator[tuple[str, str]]:
     """Yield each remaining node with an address that a stopped node has too. Clients may know only that node's MAC."""
-    ending = set()
+    ending: set[str] = set()
     for name in plan.impact.stopped:
         node = stack.of(name)
         if node.status is not None:

@@ -37,7 +37,7 @@ from corotui.stack.replication.repair import (
     unchecked_starts,
     unlock_command,
 )
-from corotui.stack.replication.stored import DataReading, DataState, StoredData, UnreadData
+from corotui.stack.replication.stored import Database, DataReading, DataState, StoredData, UnreadData
 
 DISK_FULL = "data-disk-full"
 UNREAD = "data-unread"
@@ -304,7 +304,7 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
             "own procedure. With `rebuild` in cluster.toml, corotui runs that procedure for you."
         )
         return Remedy(title, node, manual=manual)
-    manual = f"The old data stays in {kept_directory(data)}. If the second line fails, repeat the first two."
+    manual = f"The old data stays in {kept_directory(data)}. If the second command fails, repeat the first two."
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
@@ -349,26 +349,32 @@ def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Itera
         )
 
 
+def lost_primaries(view: PacemakerView, database: Database) -> Iterator[str]:
+    """Yield the offline nodes without a hold that were lost as PAF's primary. A demotion lowers the score."""
+    for node in view.state.members:
+        was_primary = view.cib.promotion_score(database.resource, node.name) == _PAF_PRIMARY_SCORE
+        if database.is_paf and was_primary and not node.online and node.name not in database.unprobed_nodes:
+            yield node.name
+
+
 def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[Finding]:
-    """A node that was lost as the primary keeps its promotion score, which a demotion would have lowered."""
     if not any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes):
         return
     reached = {data.node for data in context.stored} | {data.node for data in context.unread_data}
     for data in context.stored:
         database = data.database
-        if running_primary(context.stored, database.resource) is not data or not database.is_paf:
+        if running_primary(context.stored, database.resource) is not data:
             continue
-        for node in view.state.members:
-            was_primary = view.cib.promotion_score(database.resource, node.name) == _PAF_PRIMARY_SCORE
-            if not was_primary or node.online or node.name in (*reached, *database.unprobed_nodes):
+        for node in lost_primaries(view, database):
+            if node in reached:
                 continue
             yield Finding(
                 Severity.WARNING,
                 RETURN_UNSAFE,
-                f"{node.name} was lost as the primary of {database.resource}, and cannot return as it is.",
-                node=node.name,
+                f"{node} was lost as the primary of {database.resource}, and cannot return as it is.",
+                node=node,
                 why="If Pacemaker starts there at boot, it will find the crashed instance and fence the node again.",
-                remedies=tuple(hold_fix(context, view, item, node.name) for item in view.members(database.resource)),
+                remedies=tuple(hold_fix(context, view, item, node) for item in view.members(database.resource)),
             )
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.causes.data import lost_primaries
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
@@ -100,7 +101,7 @@ def _with_paused_devices(view: PacemakerView, findings: Sequence[Finding]) -> li
                 DEVICE_PAUSED,
                 f"Pacemaker does not start the fence device {device.name}, because its node was declared dead.",
                 place=device.name,
-                why="The device can still fence. The setting stays until its node is back.",
+                why="The setting stays until its node is back. It does not prevent a fencing with that device.",
                 remedies=() if is_needed else (resumption_remedy(view.state, device.name),),
             )
         )
@@ -142,7 +143,18 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     if starts_at_boot and exposed and not context.ring.quorate:
         manual += " If Pacemaker finds a crashed database there, it may fence that node."
         risk = Risk.NODE
+    elif starts_at_boot and _is_unheld_primary(context, names):
+        manual = "Do not do this until it is the next step. It was the primary, so it must be prepared first."
+        risk = Risk.NODE
     return Remedy(f"power on {format_list(names, most=4)}", privileged=False, risk=risk, manual=manual)
+
+
+def _is_unheld_primary(context: DiagnosisContext, names: Sequence[str]) -> bool:
+    view = pacemaker_view(context)
+    if view is None:
+        return False
+    nodes = {_pacemaker_name(context, view, name) for name in names}
+    return any(nodes.intersection(lost_primaries(view, data.database)) for data in context.stored)
 
 
 def awaited_nodes(context: DiagnosisContext) -> list[str]:
@@ -201,7 +213,7 @@ def _dead_node_remedy(
     if not context.ring.quorate:
         commands += quorum_commands(survivor.view)
     them = "it" if len(dead) == 1 else "them"
-    title = f"power off {format_list(dead, most=4)}, then declare {them} dead and continue without {them}"
+    title = f"power off {format_list(dead, most=4)} yourself, then declare {them} dead and continue without {them}"
     if all(life.state is LifeState.OFF for life in lives):
         title = f"declare {format_list(dead, most=4)} dead, and continue without {them}"
     return Remedy(

@@ -217,7 +217,7 @@ def _fencing_off(view: PacemakerView) -> Finding:
     return Finding(
         Severity.WARNING,
         "fencing-off",
-        f"Fencing is disabled ({option}=false), although {names} is configured for it.",
+        f"Fencing is disabled ({option}=false), although the cluster has {names}.",
         why="A lost node is assumed to be off, so a resource can run twice. A failed stop blocks its resource.",
         remedies=(Remedy("enable fencing", manual=manual),),
     )

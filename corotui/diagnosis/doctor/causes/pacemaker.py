@@ -192,7 +192,7 @@ def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> lis
     same is true of a failure in maintenance mode, in which daemons are often stopped on purpose.
     """
     view = pacemaker_view(context)
-    is_split = view is not None and any(resource.is_split for resource in view.state.resources)
+    is_split = view is not None and any(resource.elsewhere for resource in view.state.resources)
     unrecovered = []
     if view is not None and view.state.maintenance:
         unrecovered = [item.name for item in view.state.needed_resources if view.failures(item) and not item.is_serving]

@@ -85,7 +85,7 @@ def find_outages(view: PacemakerView) -> list[ServiceOutage]:
 
 
 def _should_be_explained(view: PacemakerView, resource: Resource) -> bool:
-    if resource.orphaned or resource.is_stranded or _is_active_twice(view, resource):
+    if resource.orphaned or resource.is_stranded or resource.elsewhere or _is_active_twice(view, resource):
         return False
     if resource.is_off and resource.nodes:
         return resource.blocked
