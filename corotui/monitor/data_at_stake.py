@@ -65,7 +65,8 @@ def _absences(history: Sequence[RingEvent]) -> dict[str, str]:
         elif event.kind in DEPARTURES:
             # A failed SSH connection alone does not show that the node has missed anything.
             if event.kind is not EventKind.NODE_UNREACHABLE and gone.issubset(nodes):
+                at = format_datetime(event.at)
                 for node in nodes:
-                    absences.setdefault(node, f"{node} has been separated from it since {format_datetime(event.at)}")
+                    absences.setdefault(node, f"{node} left the cluster at {at} and was not seen to catch up")
             gone.update(nodes)
     return absences

@@ -132,7 +132,7 @@ def _fault(state: Pacemaker, resource: Resource, failures: list[Failure], severi
 def _why_stopped(state: Pacemaker, resource: Resource, failures: list[Failure]) -> str:
     available = {node.name for node in state.nodes if node.state == "online"}
     banned = state.banned_nodes(resource)
-    if not state.quorate and state.no_quorum_policy != "ignore":
+    if not state.may_run_resources:
         return "Pacemaker does not start resources while the cluster has no quorum."
     if not resource.managed:
         return _UNMANAGED
@@ -160,7 +160,7 @@ def _stopped_group_member(state: Pacemaker, resource: Resource) -> str:
 
 
 def _not_promoted(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Finding:
-    if not state.quorate and state.no_quorum_policy != "ignore":
+    if not state.may_run_resources:
         why = "Pacemaker does not promote resources while the cluster has no quorum."
     elif not resource.managed:
         why = _UNMANAGED

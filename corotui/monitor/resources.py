@@ -281,7 +281,7 @@ def _is_running_member(ring: Ring, view: NodeView) -> bool:
 def fencing_awaits_quorum(state: Pacemaker, name: str) -> bool:
     """Without quorum, Pacemaker fences only the members of its own partition (lib/pengine/utils.c, pe_can_fence)."""
     is_member = any(node.name == name and node.online for node in state.members)
-    return not state.quorate and state.no_quorum_policy != "ignore" and not is_member
+    return not state.may_run_resources and not is_member
 
 
 def is_fenced_while_online(state: Pacemaker, node: PacemakerNode) -> bool:

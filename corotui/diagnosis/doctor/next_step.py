@@ -189,7 +189,7 @@ def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: Pacemake
         return
     unclean = [node.name for node in state.nodes if node.unclean]
     pending = view.cib.pending if view else ()
-    if not state.quorate and state.no_quorum_policy != "ignore":
+    if not state.may_run_resources:
         yield "Pacemaker is waiting for quorum."
     elif unclean and state.fences:
         yield f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."

@@ -91,21 +91,23 @@ class Stack:
         return max(known, key=lambda status: status.quorate, default=None)
 
     def remaining_partition(self, stopped: Collection[str]) -> Pacemaker | None:
-        """Return the state of another Pacemaker, if the stop of these nodes ends whole partitions and only those."""
+        """Return the state of the Pacemaker that continues, if these nodes are a whole partition that runs services."""
         names = {self.of(name).pacemaker_name for name in stopped}
         remaining = []
-        ends_partition = False
+        ends_services = False
         for node in self.nodes.values():
-            if node.status is None or node.status.standing is not PacemakerStatus.KNOWN:
+            status = node.status
+            if status is None or status.standing is not PacemakerStatus.KNOWN:
                 continue
-            online = {member.name for member in node.status.members if member.online}
+            online = {member.name for member in status.members if member.online}
             if online.isdisjoint(names):
-                remaining.append(node.status)
+                if status.may_run_resources:
+                    remaining.append(status)
             elif online <= names:
-                ends_partition = True
+                ends_services |= any(online.intersection(item.serving) for item in status.needed_resources)
             else:
                 return None
-        if not ends_partition:
+        if not ends_services:
             return None
         return max(remaining, key=lambda status: status.quorate, default=None)
 

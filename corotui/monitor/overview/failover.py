@@ -31,7 +31,7 @@ def describe_failover(ring: Ring, now: float) -> str:
     clauses = []
     if lost := [node.name for node in unclean if not node.online]:
         clauses.append(f"{format_list(lost, most=_MOST)} {'was' if len(lost) == 1 else 'were'} lost")
-    if unclean and not state.quorate and state.no_quorum_policy != "ignore":
+    if unclean and not state.may_run_resources:
         return f"{'; '.join((*clauses, 'Pacemaker is waiting for quorum'))}."
     clauses += [_fencing(ring, state, node.name, now, is_named=lost != [node.name]) for node in unclean[:_MOST]]
     clauses += [f"{_VERBS[item.task]} {item.resource} on {item.node}{_wait(item, now)}" for item in operations[:_MOST]]

@@ -46,8 +46,7 @@ def describe_splits(state: Pacemaker) -> Iterator[str]:
 
 def describe_imminent_splits(state: Pacemaker) -> Iterator[str]:
     """Yield a sentence for each service of another partition that nothing keeps this one from running too."""
-    lacks_quorum = not state.quorate and state.no_quorum_policy != "ignore"
-    if state.fences or lacks_quorum or state.maintenance:
+    if state.fences or state.maintenance or not state.may_run_resources:
         return
     own = format_list([node.name for node in state.members if node.online], most=4)
     for service in state.services:

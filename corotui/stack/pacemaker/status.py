@@ -201,6 +201,11 @@ class Pacemaker:
         """True if the state of the resources is not known, or only in part."""
         return self.standing in (PacemakerStatus.UNKNOWN, PacemakerStatus.STARTING) or self.cib_problem is not None
 
+    @property
+    def may_run_resources(self) -> bool:
+        """True unless the partition waits for quorum."""
+        return self.quorate or self.no_quorum_policy == "ignore"
+
     @cached_property
     def services(self) -> tuple[PacemakerService, ...]:
         """The services that the resources provide."""

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.diagnosis.resets.model import NodeStack, Stack
 from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits, with_partitions
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
@@ -57,3 +58,18 @@ def test_service_is_split_if_two_partitions_provide_it(own: Pacemaker, other: Pa
 def test_second_instance_is_imminent_unless_fencing_or_quorum_prevents_it(settings: dict, is_imminent: bool) -> None:
     state = with_partitions(partition("node1", WEB, **settings), [running("node2")])
     assert len(list(describe_imminent_splits(state))) == is_imminent
+
+
+@pytest.mark.parametrize(
+    ("stopped", "other", "continues"),
+    [
+        (running("node1"), running("node2"), True),
+        (running("node1"), partition("node2", WEB), True),
+        (running("node1"), partition("node2", WEB, quorate=False), False),
+        (partition("node1", WEB, quorate=False), running("node2"), False),
+    ],
+)
+def test_stop_is_watched_from_another_partition_only_if_that_takes_over(stopped, other, continues: bool) -> None:
+    states = {"node1": stopped, "node2": other}
+    stack = Stack({name: NodeStack(pacemaker_name=name, status=state) for name, state in states.items()})
+    assert (stack.remaining_partition(["node1"]) is other) is continues
