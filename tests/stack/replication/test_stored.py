@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.ssh.fanout import Shells
+from corotui.ssh.remote_script import read_script
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.replication.layout import copy_obstacle, parse_layout
@@ -314,3 +315,16 @@ def test_only_the_locked_instance_with_the_latest_timeline_may_be_unlocked() -> 
 def test_neither_of_two_locked_instances_on_one_timeline_is_called_the_newer() -> None:
     one = stored("crashed-primary", "node1", PGSQL, LOCK)
     assert [item.rival for item in data_problems([one, replace(one, node="node2")], {})] == ["node2", "node1"]
+
+
+def test_source_comes_from_the_template_if_postgresql_11_does_not_know_the_setting(tmp_path: Path) -> None:
+    (tmp_path / "control").write_text(OUTPUTS["stopped-standby"].partition("newest:")[0])
+    for name, line in {"pg_controldata": "cat control", "pg_ctl": "exit 3", "postgres": "exit 1"}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    template = tmp_path / "recovery.conf.pcmk"
+    template.write_text("standby_mode = on\nprimary_conninfo = 'host=192.0.2.50 port=5433 user=repl'\n")
+    definition = read_script("corotui.stack.replication", "stored.sh").partition("\n'\n")[0]
+    script = f"""{definition}\n'\nsh -c "$READ" sh "$1" "$1" "$1" "" "$2" """
+    done = subprocess.run(["sh", "-c", script, "sh", tmp_path, template], capture_output=True, text=True, check=True)
+    assert parse_stored(PAF, "node1", done.stdout).source == ("192.0.2.50", "5433", "repl")
