@@ -28,6 +28,11 @@ def test_pacemaker_is_not_started_if_the_query_of_the_data_fails(start: Start) -
     driver.accept("stop node1")
     node = driver.cluster.nodes["node1"]
     node.hides_data = True
+    assert "fencing-unknown" in driver.refusal_codes("start", "node1")
+    assert node.units == {}
+
+    node.hides_data = False
+    driver.at(lambda: setattr(node, "hides_data", True), step="start", state="running")
     driver.accept("start node1", code=1)
     assert "pacemaker" not in node.units
 
