@@ -57,14 +57,19 @@ def test_unclean_node_is_started_instead_of_awaited_if_fencing_is_disabled() -> 
     assert emergency.ending == "up, next: nothing"
 
 
+RETURNS_AMONG_FOUR_NODES = [
+    "four/crashes:node4,crashes:node3,dies:node2",
+    "four/crashes:node1+node3+node4,dies:node3+node4",
+    "four/crashes:node1,crashes:node1+node2+node3",
+    "unfenced-four/crashes:node1+node3,cut:node2+node3",
+]
+
+
 @pytest.mark.parametrize(
     "name",
     [
         "trio/crashes:node2+node3",
-        "four/crashes:node4,crashes:node3,dies:node2",
-        "four/crashes:node1+node3+node4,dies:node3+node4",
-        "four/crashes:node1,crashes:node1+node2+node3",
-        "unfenced-four/crashes:node1+node3,cut:node2+node3",
+        *(pytest.param(name, marks=pytest.mark.repetition) for name in RETURNS_AMONG_FOUR_NODES),
     ],
 )
 def test_nodes_that_return_to_a_survivor_without_quorum_restore_the_service(name: str) -> None:
@@ -147,3 +152,14 @@ def test_ban_that_keeps_a_failed_resource_down_is_cleared_before_the_repair(star
     assert driver.cluster.hosts("db") == []
     driver.accept("doctor --fix next")
     assert driver.cluster.hosts("db") == ["node1"]
+
+
+def test_hold_on_the_newest_data_ends_before_a_start_promotes_another_node() -> None:
+    emergency = follow_safely("trio/crashes:node1,crashes:node1+node3,started-by-hand:node1")
+    assert emergency.cluster.hosts("db") == ["node2"]
+
+
+@pytest.mark.repetition
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="the confirmations let that stop finish")
+def test_dead_nodes_are_declared_once_although_a_stop_of_the_survivors_is_waiting() -> None:
+    follow_safely("four/dies:node1+node4,stopped:node2+node3")

@@ -103,6 +103,9 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     may_be_split = bool(objections_to_declaring(context))
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
     chosen = min(candidates, key=urgency, default=None)
+    if chosen is not None and chosen.remedies[0].starts_daemon:
+        # A start can promote a node. A held node may have the newest data, so it must be eligible by then.
+        chosen = next((finding for finding in candidates if finding.code == data.HELD), chosen)
     awaited = _progress(context, findings, state, view)
     if not awaited:
         return Guidance(outage, chosen)
