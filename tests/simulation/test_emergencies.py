@@ -163,3 +163,9 @@ def test_hold_on_the_newest_data_ends_before_a_start_promotes_another_node() -> 
 @pytest.mark.xfail(strict=True, raises=AssertionError, reason="the confirmations let that stop finish")
 def test_dead_nodes_are_declared_once_although_a_stop_of_the_survivors_is_waiting() -> None:
     follow_safely("four/dies:node1+node4,stopped:node2+node3")
+
+
+@pytest.mark.repetition
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="a known risk")
+def test_start_names_the_risk_that_an_absent_node_has_the_newest_data() -> None:
+    follow_safely("unfenced-four/crashes:node2+node4,stopped:node1+node4,dies:node3")
