@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.simulation.scenarios import run_scenario
+from tests.support.simulation.scenarios import KnownRiskError, run_scenario
 
 pytestmark = pytest.mark.root
 
@@ -54,10 +54,6 @@ RISKS = {
     ),
 }
 """The scenario of each seed, and the invariants that it violates."""
-
-
-class KnownRiskError(Exception):
-    """Only this error is expected, so that another violation or a crash still fails the test."""
 
 
 @pytest.mark.xfail(strict=True, raises=KnownRiskError, reason="a known risk")

@@ -123,6 +123,12 @@ def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON 
 
 
 def _service_change(change: Mapping[str, Any]) -> ServiceChange:  # Any: JSON
-    announces = tuple((node, resource) for node, resource in change.get("announces", ()))
-    nodes = tuple(change["nodes"])
-    return ServiceChange(change["title"], change["verb"], nodes, tuple(change["present"]), change["quorate"], announces)
+    """`decode` cannot read the verb, which is a Literal."""
+    return ServiceChange(
+        title=change["title"],
+        verb=change["verb"],
+        nodes=tuple(change["nodes"]),
+        present=tuple(change["present"]),
+        quorate=change["quorate"],
+        announces=tuple((node, resource) for node, resource in change.get("announces", ())),
+    )

@@ -270,3 +270,7 @@ def run_safely(scenario: Scenario | str) -> ScenarioRun:
     assert not run.violations, run.describe()
     assert set(run.struck) == set(run.scenario.disturbances), run.describe()
     return run
+
+
+class KnownRiskError(Exception):
+    """Only this error is expected, so that another violation or a crash still fails the test."""

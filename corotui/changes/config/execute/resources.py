@@ -1,4 +1,4 @@
-"""What Pacemaker does not do by itself after a change: forget removed nodes, and announce addresses again."""
+"""Deletes removed nodes from Pacemaker, and announces addresses again after a split."""
 
 from __future__ import annotations
 

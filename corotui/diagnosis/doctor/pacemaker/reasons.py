@@ -149,7 +149,7 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         yield Obstacle(ObstacleKind.DISABLED, "", role.owner if role else owner, role.value if role else "Stopped")
     elif resource.blocked and twice and not active_failures:
         yield Obstacle(ObstacleKind.ACTIVE_TWICE, subject=twice[0].name, detail=format_list(twice[0].nodes, most=4))
-    elif not state.quorate and state.no_quorum_policy != "ignore":
+    elif not state.may_run_resources:
         yield Obstacle(ObstacleKind.NO_QUORUM)
     elif state.stops_all:
         yield Obstacle(ObstacleKind.STOP_ALL)
