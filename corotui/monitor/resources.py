@@ -72,7 +72,7 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
         Severity.ERROR,
         RUNS_TWICE,
         " ".join(sentences[:_MAX_SPLITS]),
-        why="The cluster is split, and each partition has its own Pacemaker. Clients can reach either instance.",
+        why="The cluster is split, and each partition has its own Pacemaker.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
     )
 

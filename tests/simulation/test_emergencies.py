@@ -12,7 +12,7 @@ from tests.support.simulation.driver import KILLED, SINGLE, Start
 from tests.support.simulation.emergencies import Emergency, cause_emergency, run_emergency
 from tests.support.simulation.layouts import LAYOUTS
 from tests.support.simulation.node import PACEMAKER
-from tests.support.simulation.scenarios import KnownRiskError, run_safely
+from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.root
 
@@ -28,13 +28,6 @@ def follow_safely(name: str) -> Emergency:
     emergency = run_emergency(name)
     assert not emergency.violations, emergency.describe()
     return emergency
-
-
-def follow_despite(name: str, known: str) -> None:
-    emergency = run_emergency(name)
-    assert set(emergency.violations) <= {known}, emergency.describe()
-    if emergency.violations:
-        raise KnownRiskError(emergency.describe())
 
 
 @pytest.mark.parametrize(
@@ -167,13 +160,11 @@ def test_hold_on_the_newest_data_ends_before_a_start_promotes_another_node() -> 
 
 
 @pytest.mark.repetition
-@pytest.mark.xfail(strict=True, raises=KnownRiskError, reason="the confirmations let that stop finish")
-def test_dead_nodes_are_declared_once_although_a_stop_of_the_survivors_is_waiting() -> None:
-    follow_despite("four/dies:node1+node4,stopped:node2+node3", "repeated step: repair fencing")
+def test_each_dead_node_has_its_own_step_although_a_stop_of_the_survivors_is_waiting() -> None:
+    assert follow_safely("four/dies:node1+node4,stopped:node2+node3").cluster.hosts("db")
 
 
 @pytest.mark.repetition
-@pytest.mark.xfail(strict=True, raises=KnownRiskError, reason="a known risk")
-def test_start_names_the_risk_that_an_absent_node_has_the_newest_data() -> None:
-    name = "unfenced-four/crashes:node2+node4,stopped:node1+node4,dies:node3"
-    follow_despite(name, "data loss after pacemaker-stopped")
+def test_start_of_a_majority_names_the_risk_that_an_absent_node_was_promoted_last() -> None:
+    emergency = follow_safely("unfenced-four/crashes:node2+node4,stopped:node1+node4,dies:node3")
+    assert emergency.cluster.hosts("db")

@@ -30,7 +30,7 @@ from corotui.stack.replication.stored import DataState, databases_of, parse_stor
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 from tests.support import cibs
 from tests.support.fake_shell import FakeShell, Reply, mark_of
-from tests.support.stored_data import OUTPUTS, PAF, PGSQL, PLAIN_LAYOUT, stored
+from tests.support.stored_data import OUTPUTS, PAF, PGSQL, PLAIN_LAYOUT, paf_cib, stored
 
 PRIMARY = stored("promoted", "node2")
 PROMOTED = {"db": ["node2"]}
@@ -271,10 +271,6 @@ def test_setting_from_postgresql_conf_is_marked_and_later_reset(more, is_reset) 
     assert ("corotui.from_file" in suspension_command(before)) == is_reset
     suspended = stored("promoted", more="from file: yes" if is_reset else "")
     assert ("RESET synchronous_standby_names" in resumption_command(suspended)) == is_reset
-
-
-def paf_cib(*scores: int):
-    return CibCopy(cibs.cib(cibs.PAF, nodes=len(scores), attributes=cibs.scores(*scores)).encode()).config
 
 
 def test_debian_layout_has_separate_directories() -> None:

@@ -61,24 +61,25 @@ def refuse_fatal_start(problem: DataProblem) -> Refusal:
 
 def first_promotions(cib: Cib, readings: Sequence[DataReading], present: Sequence[str]) -> Iterator[DataImpact]:
     """Yield the risk for each database without a primary that these nodes would promote without the others. Pure."""
-    missing = set(cib.node_names.values()).difference(present)
-    if not missing:
-        return
     stored = read_copies(readings)
-    for resource in dict.fromkeys(data.database.resource for data in readings):
-        queried = [data for data in readings if data.database.resource == resource]
+    for database in dict.fromkeys(data.database for data in readings):
+        resource = database.resource
+        eligible = [node for node in present if node not in database.held_nodes]
+        if not eligible or set(cib.node_names.values()).issubset(eligible):
+            continue
+        queried = [data for data in readings if data.database == database]
         own = read_copies(queried)
-        if newer := _newer_copy(own, present):
+        if newer := _newer_copy(own, eligible):
             yield DataImpact(resource, DataEffect.AT_RISK, f"{newer} has newer data, and would not take part")
             continue
         if any(data.state is DataState.RUNNING and data.is_primary for data in own):
             continue
-        # Any later takeover needed a majority, so one of these nodes would know of it.
-        is_majority = len(present) > len(missing)
+        # A majority need not know of the last takeover: Pacemaker finishes a promotion although the quorum has just
+        # gone, and `no-quorum-policy=ignore` or qnetd's `lms` let a single node take over.
         has_read_all = len(own) == len(queried) and all(data.state is not DataState.UNKNOWN for data in own)
-        if last_primary(resource, cib, stored) in present and (is_majority or has_read_all):
+        if has_read_all and last_primary(resource, cib, stored) in eligible:
             continue
-        yield takeover_impact(resource, cib, stored, present, Sightings())
+        yield takeover_impact(resource, cib, stored, eligible, Sightings())
 
 
 def _newer_copy(copies: Sequence[StoredData], present: Sequence[str]) -> str | None:

@@ -158,7 +158,8 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         if (node in item.nodes and not item.is_clone) or item.is_missing
     ]
     why = finding.what
-    repair = Remedy("repair fencing", manual="`corotui fencing status` shows what fails. Pacemaker then tries again.")
+    manual = "`corotui fencing status` shows what fails. Pacemaker then tries again."
+    repair = Remedy(f"repair the fencing of {node}", manual=manual)
     return replace(
         finding,
         what=f"{node} cannot be fenced because {reason}.",
