@@ -14,7 +14,7 @@ from enum import StrEnum
 from functools import cache
 from ipaddress import IPv4Address, ip_address, ip_network
 from types import NoneType, UnionType
-from typing import Any, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
 _T = TypeVar("_T")
 _MAX_FLOAT = 1e11  # as a Unix time, still before the year 9999
@@ -96,6 +96,10 @@ def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON valu
         if len(kinds) == 1:
             return _decode(kinds[0], value)
         return ip_address(value) if IPv4Address in kinds else ip_network(value)
+    if kind is Literal:
+        if value not in arguments:
+            raise TypeError(f"expected one of {arguments}")
+        return value
     if kind is tuple:
         if not isinstance(value, list):
             raise TypeError(f"expected a list, got {type(value).__name__}")

@@ -45,7 +45,7 @@ class ResourceTracker:
         if before is None:
             return replication  # the doctor needs a break that began before the monitoring, too
         if state.taken_at - before.taken_at <= _MAX_QUERY_GAP:
-            self._last_online |= dict.fromkeys(_online(before) - _online(state), before.taken_at)
+            self._last_online |= dict.fromkeys(before.online_names - state.online_names, before.taken_at)
         changed = sorted(state.origins.keys() ^ before.origins.keys())
         events = [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
         for failure in failures:
@@ -185,10 +185,6 @@ class ResourceTracker:
         if lost_at is not None and since < lost_at <= until:
             return [lost_at]
         return [min(at, until) for node, at in self._last_online.items() if node in old.nodes and since < at]
-
-
-def _online(state: Pacemaker) -> set[str]:
-    return {node.name for node in state.nodes if node.online}
 
 
 def _is_same_failure(failure: Failure, known: Failure) -> bool:

@@ -155,7 +155,7 @@ def _failed_instances(sample: Sample) -> set[tuple[str, str]]:
     """Return each resource and node with a failed action or a fail count."""
     config = sample.cib.config
     failed = {(failure.resource, failure.node) for failure in sample.state.failures}
-    online = {node.name for node in sample.state.nodes if node.online}
+    online = sample.state.online_names
     failed |= {(failure.resource, failure.node) for failure in config.failures if failure.node in online}
     failed |= {instance for instance, count in config.instance_fail_counts.items() if count}
     return failed

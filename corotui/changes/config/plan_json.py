@@ -7,7 +7,7 @@ represents its value directly.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, fields
+from dataclasses import fields
 from typing import Any, TypeVar
 
 from corotui.changes.config.link_detour import LinkDetour
@@ -65,7 +65,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
     "proxmox": lambda steps: steps and decode(ProxmoxSteps, steps),
     "service_action": ServiceAction,
-    "service_change": lambda change: change and _service_change(change),
+    "service_change": lambda change: change and decode(ServiceChange, change),
     "service_manager": ServiceManager,
     "unapplied_before": tuple,
 }
@@ -79,10 +79,8 @@ def _encode(value: Any) -> Any:  # Any: JSON
             return {_KEYS.get(name, name): _encode(getattr(value, name)) for name in stored}
         case MemberChanges() | PackageSwap():
             return value.to_json()
-        case Additions() | Expectation() | LinkDetour() | ProxmoxSteps():
+        case Additions() | Expectation() | LinkDetour() | ProxmoxSteps() | ServiceChange():
             return encode(value)
-        case ServiceChange():
-            return asdict(value)
         case tuple():
             return list(map(_encode, value))
     return value
@@ -120,15 +118,3 @@ def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON 
             next_step="Run `corotui recover` with that version, or run `corotui recover --forget` to close the "
             "rollout without changing the nodes.",
         ) from error
-
-
-def _service_change(change: Mapping[str, Any]) -> ServiceChange:  # Any: JSON
-    """`decode` cannot read the verb, which is a Literal."""
-    return ServiceChange(
-        title=change["title"],
-        verb=change["verb"],
-        nodes=tuple(change["nodes"]),
-        present=tuple(change["present"]),
-        quorate=change["quorate"],
-        announces=tuple((node, resource) for node, resource in change.get("announces", ())),
-    )

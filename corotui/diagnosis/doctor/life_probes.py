@@ -95,7 +95,7 @@ async def _probe_through_pacemaker(
     if isinstance(cib, Unread):
         return dict.fromkeys(missing, LifeProbes(unread=(cib,)))
     resources = [resource for resource in state.service_resources if resource.is_clone]
-    online = {node.name for node in state.nodes if node.online}
+    online = state.online_names
     members = askers.for_nodes(name for name in askers.ok if names.get(name, name) in online)
     powers, replications = await asyncio.gather(
         gather_or_raise([_query_power(name, askers, names, state, cib, power_limit) for name in missing]),

@@ -162,7 +162,7 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     if state is None or state.standing is not PacemakerStatus.KNOWN:
         return
     where = " on the reachable nodes" if context.ring.unheard else ""
-    online = {node.name for node in state.nodes if node.online}
+    online = state.online_names
     down = []
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]

@@ -111,7 +111,7 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
 
 def _single_places(state: Pacemaker) -> dict[str, list[str]]:
     """Return the online nodes of each primary and of each resource that is not a clone."""
-    online = {node.name for node in state.nodes if node.online}
+    online = state.online_names
     places = {}
     for resource in state.service_resources:
         if nodes := [node for node in (resource.promoted if resource.is_clone else resource.nodes) if node in online]:

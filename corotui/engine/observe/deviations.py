@@ -128,7 +128,7 @@ def _resource_deviations(assumed: Assumptions, sample: Sample) -> Iterator[Devia
         yield Deviation(DeviationKind.RESOURCE_FAILED, resource, (assumed.own_name(node),))
     if not assumed.has_exact_nodes:
         return
-    online = {node.name for node in sample.state.nodes if node.online}
+    online = sample.state.online_names
     current = {resource.name: resource for resource in sample.state.service_resources}
     for earlier in _protected_resources(assumed).values():
         # An operator may stop an unmanaged resource by hand. Pacemaker learns of that only in the next probe.
@@ -222,7 +222,7 @@ def down_services(
 
 
 def _has_stopped_serving(earlier: Resource, now: Resource, sample: Sample, gone: Collection[str]) -> bool:
-    online = {node.name for node in sample.state.nodes if node.online}
+    online = sample.state.online_names
     unreported = []
     for node in earlier.working:
         if node in online:

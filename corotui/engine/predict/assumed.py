@@ -68,7 +68,7 @@ def failed_since(status: Pacemaker | None, placements: Sequence[Placement]) -> t
     """Return the resources that no longer work, or are no longer promoted, on a probed node of their placement."""
     if status is None:
         return ()
-    probed = {node.name for node in status.nodes if node.online}.difference(status.unprobed)
+    probed = status.online_names.difference(status.unprobed)
     resources = {resource.name: resource for resource in status.service_resources}
     failed = []
     for placement in placements:

@@ -39,7 +39,7 @@ def running_operations(state: Pacemaker, cib: CibCopy) -> list[AwaitedOperation]
     # A status that was derived from a copy of the CIB has no fence history.
     unclean = [node.name for node in state.nodes if node.unclean and state.fences]
     running = [AwaitedOperation(FENCING, name) for name in (*state.pending_fencing, *unclean)]
-    online = {node.name for node in state.nodes if node.online}.union(cib.history.online)
+    online = state.online_names.union(cib.history.online)
     running += [
         AwaitedOperation(item.task, item.node, item.resource) for item in cib.history.pending if item.node in online
     ]

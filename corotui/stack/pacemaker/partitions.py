@@ -12,13 +12,13 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
 def with_partitions(state: Pacemaker, others: Iterable[Pacemaker]) -> Pacemaker:
     """Return the state with what the other partitions run. A state of the same partition adds nothing."""
-    own = {node.name for node in state.nodes if node.online}
+    own = state.online_names
     elsewhere: dict[str, set[str]] = {}
     for other in others:
         if other.standing is not PacemakerStatus.KNOWN:
             continue
         # A partition still lists the resources of the nodes that it has lost.
-        online = {node.name for node in other.nodes if node.online} - own
+        online = other.online_names - own
         for resource in other.needed_resources:
             if _is_exclusive(resource):
                 elsewhere.setdefault(resource.name, set()).update(online.intersection(resource.serving))

@@ -275,6 +275,11 @@ class Pacemaker:
         return tuple(node for node in self.nodes if not node.is_remote)
 
     @property
+    def online_names(self) -> frozenset[str]:
+        """The nodes that are online, including remote nodes."""
+        return frozenset(node.name for node in self.nodes if node.online)
+
+    @property
     def container_hosts(self) -> dict[str, str]:
         """The host of each node that is the container of a bundle, or "" if the container is stopped."""
         hosts = {item.name: next(iter(item.nodes), "") for item in self.resources if item.is_implicit}

@@ -50,7 +50,7 @@ def without_stale_records(
 
 def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) -> Pacemaker:
     """Return the state with the unprobed nodes, and with the resources marked whose state Pacemaker does not know."""
-    online = {node.name for node in state.nodes if node.online}
+    online = state.online_names
     absent = {node.name for node in state.nodes} - online
     pending = {
         operation.node

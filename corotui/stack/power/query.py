@@ -83,7 +83,7 @@ async def query_power(
         return cell
 
     cells = await gather_or_raise([query(*arguments) for arguments in queries])
-    online = {node.name for node in status.nodes if node.online} if status else set()
+    online = status.online_names if status else set()
     running = {node for node, name in nodes.items() if node in shells.ok or name in online}
     if cib is not None:
         cib = replace(cib, devices=tuple(device.settings.config for device in devices))

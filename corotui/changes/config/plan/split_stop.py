@@ -34,7 +34,7 @@ def with_remaining_partition(plan: Plan, stack: Stack) -> Plan:
 
 
 def _with_takeover(impact: ServiceImpact, remaining: Pacemaker) -> ServiceImpact:
-    online = {node.name for node in remaining.nodes if node.online}
+    online = remaining.online_names
     for service in remaining.services:
         hosts = tuple(node for node in service.main.serving if node in online)
         if service.name != impact.service or not service.is_working or not hosts:
