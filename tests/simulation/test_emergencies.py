@@ -165,6 +165,12 @@ def test_each_dead_node_has_its_own_step_although_a_stop_of_the_survivors_is_wai
 
 
 @pytest.mark.repetition
-def test_start_of_a_majority_names_the_risk_that_an_absent_node_was_promoted_last() -> None:
-    emergency = follow_safely("unfenced-four/crashes:node2+node4,stopped:node1+node4,dies:node3")
-    assert emergency.cluster.hosts("db")
+@pytest.mark.parametrize(
+    "name",
+    [
+        "unfenced-four/crashes:node2+node4,stopped:node1+node4,dies:node3",
+        "unfenced-pair/crashes:node1,started-by-hand:node1,cut-except-replication:node2",
+    ],
+)
+def test_start_names_the_risk_that_an_absent_node_was_promoted_last(name: str) -> None:
+    assert follow_safely(name).cluster.hosts("db")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -271,7 +270,7 @@ async def test_new_device_without_a_power_state_is_refused(parameters: dict[str,
 async def test_new_device_must_not_report_an_unreachable_member_as_off(is_online: bool, nodes: MockNodes) -> None:
     nodes.install_everywhere('[ "$(value plug)" != 3 ] || exit 2')
     draft = draft_device("pdu", AGENT, {"ip": "pdu.invalid", "pcmk_host_map": MAP}, {})
-    status = Mock(nodes=[SimpleNamespace(name="node3", online=is_online)])
+    status = Mock(online_names={"node3"} if is_online else set())
     matrix = await query_devices(nodes.shells.for_nodes(["node1", "node2"]), nodes.names, [draft], status)
     assert [refusal.code for refusal in power_refusals(matrix)] == (["fence-reports-off"] if is_online else [])
 

@@ -14,9 +14,11 @@ from corotui.engine.predict.resets import pacemaker_starts, stack_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.stack.pacemaker.values import is_true
 from corotui.stack.replication.comparison import Standing, compare_copies
 from corotui.stack.replication.repair import (
     DataProblem,
+    Promoted,
     data_problems,
     describe_fatal_start,
     fatal_starts,
@@ -49,7 +51,7 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     impact = replace(plan.impact, risks=(*plan.impact.risks, *unknowns))
     present = [*plan.assumed.pacemaker_names.values(), *starting]
     if present and plan.service_change is not None and plan.service_change.quorate:
-        impact = replace(impact, data=(*impact.data, *first_promotions(cib, readings, present)))
+        impact = replace(impact, data=(*impact.data, *first_promotions(cib, readings, present, promoted)))
     refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
     return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)
 
@@ -59,9 +61,12 @@ def refuse_fatal_start(problem: DataProblem) -> Refusal:
     return Refusal(problem.damage.value, f"{describe_fatal_start(problem)}.", next_step=_SEE_REPAIR)
 
 
-def first_promotions(cib: Cib, readings: Sequence[DataReading], present: Sequence[str]) -> Iterator[DataImpact]:
+def first_promotions(
+    cib: Cib, readings: Sequence[DataReading], present: Sequence[str], promoted: Promoted
+) -> Iterator[DataImpact]:
     """Yield the risk for each database without a primary that these nodes would promote without the others. Pure."""
     stored = read_copies(readings)
+    is_in_maintenance = is_true(cib.options.get("maintenance-mode", ""))
     for database in dict.fromkeys(data.database for data in readings):
         resource = database.resource
         eligible = [node for node in present if node not in database.held_nodes]
@@ -72,7 +77,9 @@ def first_promotions(cib: Cib, readings: Sequence[DataReading], present: Sequenc
         if newer := _newer_copy(own, eligible):
             yield DataImpact(resource, DataEffect.AT_RISK, f"{newer} has newer data, and would not take part")
             continue
-        if any(data.state is DataState.RUNNING and data.is_primary for data in own):
+        # A primary that runs outside Pacemaker may have been started by hand, from older data.
+        running = [data.node for data in own if data.state is DataState.RUNNING and data.is_primary]
+        if running and (is_in_maintenance or not set(running).isdisjoint(promoted.get(resource, ()))):
             continue
         # A majority need not know of the last takeover: Pacemaker finishes a promotion although the quorum has just
         # gone, and `no-quorum-policy=ignore` or qnetd's `lms` let a single node take over.
