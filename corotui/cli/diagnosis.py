@@ -20,6 +20,7 @@ from corotui.cluster.finding import (
     Remedy,
     Severity,
     in_brief,
+    with_effects_folded,
     without_guarded_commands,
 )
 from corotui.cluster.phrasing import format_count, format_list
@@ -50,7 +51,7 @@ def print_diagnosis(
 ) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     ordered = tuple(guidance.in_order(findings))
-    shown = ordered if out.verbose else in_brief(ordered)
+    shown = ordered if out.verbose else in_brief(with_effects_folded(ordered, guidance.finding))
     if not out.verbose and not source:  # for files, corotui cannot run the fix
         shown = tuple(map(without_guarded_commands, shown))
     errors = [finding for finding in shown if finding.severity is Severity.ERROR]
@@ -128,7 +129,7 @@ def _print_next_step_only(out: Output, findings: Sequence[Finding], rows: float)
     first = replace(first, remedies=tuple(remedies))
     if _rows_of(out, [first]) + 2 > rows:
         first = replace(first, evidence=())
-    headlines = [replace(finding, why="", evidence=(), remedies=()) for finding in others]
+    headlines = [replace(finding, why="", effects=(), evidence=(), remedies=()) for finding in others]
     while headlines and _rows_of(out, [first, *headlines]) + 2 > rows:
         headlines.pop()
     out.findings([first], certainty=True)

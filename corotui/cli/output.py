@@ -303,6 +303,8 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     yield Prose(f"{mark} {prefix}{finding.what}  [{label}]")
     if finding.why:
         yield Prose(f"    {finding.why}")
+    for effect in finding.effects:
+        yield Prose(f"    effect: {effect}")
     for item in finding.evidence:
         source = ", ".join(part for part in (item.node, item.source) if part)
         yield Prose(f"    - {item.text}  ({source})" if source else f"    - {item.text}")

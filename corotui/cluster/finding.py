@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
-from corotui.cluster.dataclass_json import encode
+from corotui.cluster.dataclass_json import NOT_STORED, encode
+from corotui.cluster.subject import Role, Subject
 from corotui.conf.severity import Severity as Severity
 
 
@@ -94,6 +95,7 @@ SECOND_INSTANCES = ("resource-twice", "address-twice")
 """Codes of findings about something that is active on two nodes."""
 DECLARED_DEAD = "declared-dead"
 """The code of the risk that a node that the operator declares dead is still running."""
+_PAST_CODES = ("incident", "lost-lately")
 TRANSIENT_CODES = frozenset({UNEXPLAINED, SETTLING, OUTPUT_UNUSABLE, VIEWS_DISAGREE})
 """Codes of findings that often clear within seconds, so the check is worth repeating."""
 
@@ -234,6 +236,15 @@ class Evidence:
 
 
 @dataclass(frozen=True, slots=True)
+class CauseLink:
+    """Identifies the finding from which another one follows."""
+
+    code: str
+    node: str | None
+    place: str
+
+
+@dataclass(frozen=True, slots=True)
 class Finding:
     """A problem or note about a node or the cluster, with its evidence and proposed fixes."""
 
@@ -257,6 +268,22 @@ class Finding:
     """True if the finding is certain, or False if only one piece of evidence supports it."""
     ruled_out: tuple[str, ...] = ()
     """Other causes that were checked and excluded, with the reason for each."""
+    about: tuple[Subject, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """One part, on each affected node. Empty if the code and the nodes of the finding say that."""
+    breaks: tuple[Subject, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """What the check has seen fail because of this, besides the parts that always depend on it."""
+    is_dormant: bool = field(default=False, compare=False, metadata=NOT_STORED)
+    """True if the check knows that this has no effect now."""
+    role: Role | None = field(default=None, compare=False, metadata=NOT_STORED)
+    """None outside the doctor's assessment."""
+    cause: CauseLink | None = field(default=None, compare=False, metadata=NOT_STORED)
+    effects: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """The headlines of its effects, if `with_effects_folded` shows them here."""
+
+    @property
+    def is_past(self) -> bool:
+        """True if the finding is about an event, and not about the present state."""
+        return self.code in _PAST_CODES
 
     @property
     def chosen_remedies(self) -> tuple[Remedy, ...]:
@@ -274,7 +301,27 @@ class Finding:
 
     def to_json(self) -> dict[str, object]:
         """Return the finding as a JSON object."""
-        return {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
+        document = {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
+        if self.role is not None:
+            document |= {"role": self.role.value, "caused_by": encode(self.cause)}
+        return document
+
+
+def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tuple[Finding, ...]:
+    """Return a diagnosis in which each effect is a line under its cause, unless it has a step or is `kept`."""
+    effects: dict[CauseLink, list[str]] = {}
+    listed = []
+    for finding in findings:
+        has_step = finding.severity is Severity.ERROR and bool(finding.remedies)
+        if finding.cause is None or has_step or finding == kept:
+            listed.append(finding)
+        else:
+            effects.setdefault(finding.cause, []).append(finding.what)
+    folded = []
+    for finding in listed:
+        own = effects.pop(CauseLink(finding.code, finding.node, finding.place), ())
+        folded.append(replace(finding, effects=tuple(own)))
+    return tuple(folded)
 
 
 def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -19,6 +19,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
 from corotui.monitor.unfinished import MAINTENANCE
@@ -74,6 +75,7 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
         " ".join(sentences[:_MAX_SPLITS]),
         why="The cluster is split, and each partition has its own Pacemaker.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
+        about=(Subject(Part.UNITY),),
     )
 
 

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import field, replace
 from functools import partial
 
 from corotui.changes.config.baseline import read_baseline
@@ -15,15 +15,13 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, PacemakerChange, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.causes.data import leftover_moves
+from corotui.diagnosis.doctor.case import Case, assess
 from corotui.diagnosis.doctor.diagnose import with_probe
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import Examination, examine
-from corotui.diagnosis.doctor.explanations import with_changes
-from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
 from corotui.diagnosis.doctor.gather import past_logs
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
-from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs, with_incidents
+from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
@@ -38,10 +36,8 @@ from corotui.monitor.expected import names_from_conf
 from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.history.store import latest_events, replication_history
 from corotui.monitor.resources import with_pacemaker
-from corotui.monitor.unfinished import with_unfinished_findings
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
-from corotui.workflow.access import with_access_last
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, without_failed_fixes
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
@@ -135,19 +131,26 @@ class Doctor(Operations):
             finally:
                 reading.cancel()
                 await asyncio.gather(reading, return_exceptions=True)
-            self._show_with_logs(findings, found)
+            self._show_with_logs(found)
 
     def _report_preliminary(self, what: str) -> None:
         if what != self._preliminary:
             self.store.report(Note(text=f"Preliminary result: {what}"))
         self._preliminary = what
 
-    def _show_with_logs(self, findings: Sequence[Finding], found: Examination) -> None:
+    def _case(self, found: Examination) -> Case:
+        """Return the examination with what the cluster directory and a recent network probe add."""
+        probe = self.state.probe
+        findings = found.findings
+        if probe is not None:
+            findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
+        known = [node.view.changes for node in found.nodes]
+        findings = (*findings, *damage_findings(known), *missed_change_findings(self.directory))
+        return Case(findings, found.context, time.time(), find_unfinished(self.directory, known))
+
+    def _show_with_logs(self, found: Examination) -> None:
         """Store the findings with what the logs add to them, and without the fixes that have failed."""
-        if found.context is not None:
-            findings = with_changes(found.context, findings, self.changes)
-            findings = with_fencing_loops(found.context, findings, self.incidents, time.time())
-        findings = with_incidents(findings, self.incidents, time.time())
+        findings = assess(replace(self._case(found), incidents=self.incidents, changes=self.changes))
         forget_solved(self.directory, findings, [node.name for node in found.nodes if not node.reachable])
         if not self.offers_failed_fixes:
             offset = max((node.clock_offset for node in found.nodes), default=0.0)
@@ -188,20 +191,8 @@ class Doctor(Operations):
 
     async def _examine(self, shells: Shells, on_early: Callable[[], None] = lambda: None) -> Examination:
         def show(found: Examination) -> None:
-            probe = self.state.probe
-            findings = found.findings
-            if probe is not None:
-                findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
-            if not self.directory.is_saved:  # without set-up, access to only some nodes is normal
-                members = {name for node in found.nodes for name in node.view.members}
-                findings = with_access_last(findings, self.store.unreachable_nodes, members)
-            known = [node.view.changes for node in found.nodes]
-            changes = find_unfinished(self.directory, known)
-            findings = with_unfinished_findings((*findings, *damage_findings(known)), changes)
-            leftovers = leftover_moves(found.context) if found.context and not changes else ()
-            missed = missed_change_findings(self.directory)
             self.guidance = NO_GUIDANCE
-            self.store.update(doctor=(*findings, *leftovers, *missed), evidence=found.nodes)
+            self.store.update(doctor=assess(self._case(found)), evidence=found.nodes)
 
         def show_early(found: Examination) -> None:
             show(found)
@@ -276,7 +267,7 @@ class Doctor(Operations):
                 self.local.refresh_if_changed()
                 found = await self._examine(await self.shells.opening())
                 after = self.state.doctor or ()
-                self._show_with_logs(after, found)
+                self._show_with_logs(found)
                 remaining = still_present(fixed, after)
                 if continues and not remaining:
                     return
@@ -290,7 +281,7 @@ class Doctor(Operations):
             if remaining:
                 what = f"The fix ran, but the problem remains: {remaining[0].what}"
                 record_failed_fix(self.directory, unsolved(fixed, after), what)
-                self._show_with_logs(after, found)
+                self._show_with_logs(found)
             elif problems:
                 what = f"The fix ran, but the cluster is not healthy: {problems[0].what}"
             else:

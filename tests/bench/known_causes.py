@@ -1,6 +1,6 @@
 """Generate cases with a known truth on practice clusters, and grade `doctor` and `status` on them, beside 0.4.0.
 
-python -m tests.bench.known_causes [FOLDER] [--record FIRST COUNT] [--jobs N] [--show SEED] [-v]
+python -m tests.bench.known_causes [FOLDER] [--record FIRST COUNT] [--jobs N] [--show SEED] [--lose-replies] [-v]
 
 --record needs root. It builds a new cluster for each seed, which takes one to three minutes, and skips the seeds that
 FOLDER already has. Without it, the script replays the recordings in FOLDER, by default those of the quick tests.
@@ -20,7 +20,7 @@ from dataclasses import asdict, astuple, dataclass, fields, replace
 from functools import partial
 from pathlib import Path
 
-from tests.support.cases.grading import Document, Grade, grade
+from tests.support.cases.grading import Document, Grade, false_claims_without, grade
 from tests.support.cases.recordings import COMMANDS, RECORDINGS, case_paths, load_case
 from tests.support.cases.scenarios import scenario_of
 from tests.support.cases.staging import record_case
@@ -99,12 +99,30 @@ def report(folder: Path, jobs: int, *, is_verbose: bool) -> None:
         print(f"{criterion.name:22}{released:5}{now:7}")
 
 
+def lose_each_reply(path: Path) -> list[str]:
+    """Return one line for each reply, with the false claims that its loss causes."""
+    case = load_case(path)
+    lines = []
+    for index, reply in enumerate(case.conversations["doctor"].replies):
+        claims = " ".join(false_claims_without(case, index))
+        lines.append(claims and f"{case.scenario.seed} without {reply.query} on {reply.node}: {claims}")
+    return lines
+
+
+def report_losses(folder: Path, jobs: int) -> None:
+    with ProcessPoolExecutor(jobs) as pool:
+        lines = [line for found in pool.map(lose_each_reply, case_paths(folder)) for line in found]
+    false = list(filter(None, lines))
+    print(*false, f"{len(false)} of {len(lines)} lost replies made a certain finding false.", sep="\n")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=RECORDINGS, metavar="FOLDER")
     parser.add_argument("--record", nargs=2, type=int, metavar=("FIRST", "COUNT"))
     parser.add_argument("--jobs", type=int, default=3, metavar="N")
     parser.add_argument("--show", type=int, metavar="SEED", help="print the truth and the output of one case")
+    parser.add_argument("--lose-replies", action="store_true", help="let each reply to the doctor time out in turn")
     parser.add_argument("-v", "--verbose", action="store_true", help="list the findings of each case")
     args = parser.parse_args()
     keep_compiled_code()
@@ -112,6 +130,8 @@ def main() -> None:
         record_seeds(range(args.record[0], sum(args.record)), args.folder, args.jobs)
     elif args.show is not None:
         show(args.folder / f"{args.show}.json.xz")
+    elif args.lose_replies:
+        report_losses(args.folder, args.jobs)
     else:
         report(args.folder, args.jobs, is_verbose=args.verbose)
 

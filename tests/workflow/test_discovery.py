@@ -13,16 +13,14 @@ from typing import Any
 
 import pytest
 
-from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.cluster.model import Node, Ssh
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import user_known_hosts
-from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, WorkError
+from corotui.errors import AuthenticationError, CorotuiError, WorkError
 from corotui.ssh.openssh import SshTarget, known_keys, remember_key
 from corotui.ssh.prompts import NonInteractive, Secret
 from corotui.ssh.reachability import SshRoute, first_open
 from corotui.stack.facts.model import NodeFacts
-from corotui.workflow.access import with_access_last
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.unsaved import UnsavedWorkflow
 from corotui.workflow.workflow import Workflow
@@ -160,24 +158,6 @@ async def test_host_key_accepted_without_a_directory_is_known_in_a_directory(tmp
     key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
     remember_key(user_known_hosts(), target, key)
     assert (await known_keys(target, tmp_path / "db/.corotui/known_hosts")).trusted == (key,)
-
-
-@pytest.mark.parametrize(
-    ("failure", "is_member", "is_cause"),
-    [
-        (AuthenticationError("x", node="node2", stage="authenticate"), False, False),
-        (NodeUnreachableError("x", node="node2", stage="connect"), True, False),
-        (NodeUnreachableError("x", node="node2", stage="connect"), False, True),
-    ],
-)
-def test_missing_ssh_access_to_a_running_peer_is_listed_after_other_errors(
-    failure: CorotuiError, is_member: bool, is_cause: bool
-) -> None:
-    unreachable = Finding(Severity.ERROR, NODE_UNREACHABLE, "x", node="node2")
-    firewall = Finding(Severity.ERROR, "host-firewall", "x", node="node1")
-    warning = Finding(Severity.WARNING, "incident", "x")
-    ranked = with_access_last([unreachable, firewall, warning], {"node2": failure}, ["node2"] * is_member)
-    assert ranked == ((unreachable, firewall, warning) if is_cause else (firewall, unreachable, warning))
 
 
 class Willing(NonInteractive):

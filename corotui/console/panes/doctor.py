@@ -6,14 +6,22 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.finding import NODE_UNREACHABLE, PEERS_NOT_CHECKED, Finding, Severity, in_brief
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    PEERS_NOT_CHECKED,
+    Finding,
+    Severity,
+    in_brief,
+    with_effects_folded,
+)
+from corotui.cluster.subject import Role
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.findings import find_selected, render_cause, summarize_findings
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.ring import render_events
-from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, PAST_CODES, Guidance
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
@@ -35,7 +43,7 @@ def render_doctor(
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."
         )
     ordered = guidance.in_order(state.doctor)
-    findings = in_brief(ordered) if is_brief else ordered
+    findings = in_brief(with_effects_folded(ordered, guidance.finding)) if is_brief else ordered
     causes = [finding for finding in findings if finding.severity is not Severity.OK]
     urgent = [finding.code for finding in causes if finding.severity is not Severity.INFO]
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
@@ -81,8 +89,9 @@ class DoctorPane(QueryPane):
         self.row_list.is_ranked = True  # a later result may put another cause above the preliminary one
 
     def summary(self, state: WorkflowState) -> str:
-        current = [finding for finding in state.doctor or () if finding.code not in PAST_CODES]
-        past = len(state.doctor or ()) - len(current)
+        listed = [finding for finding in state.doctor or () if finding.role is not Role.EFFECT]
+        current = [finding for finding in listed if not finding.is_past]
+        past = len(listed) - len(current)
         return ", ".join(filter(None, (summarize_findings(current), f"{past} past" if past else "")))
 
     def text_to_copy(self) -> tuple[str, str]:

@@ -62,6 +62,8 @@ def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
     rows = [Row(spread(first, certainty, context.width)), *map(Row, others)]
     if finding.why:
         rows += context.note(finding.why, first="  ")
+    for effect in finding.effects:
+        rows += context.text(effect, first=faint("  effect: "))
     for evidence in finding.evidence:
         rows += _render_evidence(evidence, context)
     if finding.ruled_out:

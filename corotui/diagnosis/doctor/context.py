@@ -15,6 +15,7 @@ from typing import TypeVar
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster
+from corotui.cluster.subject import Part
 from corotui.conf.constants import AUTHKEY_PATH, BASE_PORT, DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.effects import ConfEffects, compute_effects
@@ -92,9 +93,12 @@ class DiagnosisContext:
     @property
     def explained(self) -> frozenset[str]:
         """Names of the nodes whose absence from the cluster is explained by an error that was already found."""
-        return frozenset(
-            name for finding in self.found if finding.severity is Severity.ERROR for name in affected_nodes(finding)
-        )
+        names: set[str] = set()
+        for finding in self.found:
+            is_of_service = any(subject.part in (Part.RESOURCE, Part.UNITY) for subject in finding.about)
+            if finding.severity is Severity.ERROR and not is_of_service:
+                names.update(affected_nodes(finding))
+        return frozenset(names)
 
     @property
     def has_error(self) -> bool:

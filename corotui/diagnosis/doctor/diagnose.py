@@ -1,21 +1,16 @@
-"""Checks the evidence against the table of known causes and ranks the findings. This module does no I/O."""
+"""Runs the checks on the evidence, and completes their findings. This module does no I/O."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.classes import dataclass
 from corotui.cluster.finding import (
-    OUTPUT_UNUSABLE,
     PACKET_LOSS,
-    SEPARATE_RINGS,
     SETTLING,
     SPLIT_BRAIN,
-    TOOL_HUNG,
-    TRANSIENT_CODES,
     UNEXPLAINED,
     Evidence,
     Finding,
@@ -25,6 +20,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import AUTHKEY_PATH
+from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes import (
     client_ports,
     daemon,
@@ -43,25 +39,21 @@ from corotui.diagnosis.doctor.causes import (
     pacemaker,
     packets,
     path_hints,
-    placement,
     proxmox,
     qnetd,
     quorum,
 )
-from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, affected_nodes
+from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.explanations import with_errors_and_differences
 from corotui.diagnosis.doctor.injected_fault import InjectedFaultKind
 from corotui.diagnosis.doctor.traffic import has_recent_errors
-from corotui.monitor.links import LINK_DOWN, LINK_MISSING
+from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.membership import unchecked_findings
-from corotui.monitor.qdevice import UNREACHABLE
 from corotui.stack.messages import start_reasons
 
 _MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
-_LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, SETTLING)
-_DEVICE_SYMPTOMS = (*qnetd.SYMPTOMS, "qnetd-unreached", UNREACHABLE)
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
 _ISOLATION_CODES = frozenset({UNEXPLAINED, LINK_DOWN, "silent-drop", "host-firewall", "host-firewall-out"})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
@@ -69,25 +61,9 @@ _PROBE_CURRENT = 60.0
 """Maximum age in seconds at which the result of a network probe is treated as the current state."""
 _PROBE_EXPIRED = 600.0
 """Maximum age in seconds at which the result of a network probe is used as evidence."""
-_EVERYTHING = "*"
-"""A wildcard for `KnownCause.explains` that matches every finding code."""
 
 ClusterCheck = Callable[[DiagnosisContext], Iterable[Finding]]
 NodeCheck = Callable[[DiagnosisContext, NodeEvidence], Iterable[Finding]]
-
-
-@dataclass(frozen=True, slots=True)
-class KnownCause:
-    """A known cause of cluster faults, with the check that detects it and the symptoms that it explains."""
-
-    check: ClusterCheck
-    """The check that yields a finding for each occurrence of the cause."""
-    explains: Collection[str] = ()
-    """Finding codes of the symptoms that this cause produces on the affected nodes. Those findings are omitted."""
-    explains_everywhere: Collection[str] = ()
-    """Finding codes of the symptoms that this cause can produce on any node."""
-    explains_in_evidence: Collection[str] = ()
-    """Finding codes of the symptoms that this cause produces on the nodes that its evidence comes from."""
 
 
 def _per_node(check: NodeCheck, applies_to: Callable[[NodeEvidence], bool]) -> ClusterCheck:
@@ -112,203 +88,144 @@ def _injected(kind: InjectedFaultKind) -> ClusterCheck:
     return partial(failover_test.active_fault, kind=kind)
 
 
-_CAUSES: tuple[KnownCause, ...] = (
+_CHECKS: tuple[ClusterCheck, ...] = (
     # The faults of a failover test need no fix.
-    KnownCause(
-        _injected(InjectedFaultKind.CLUSTER_TRAFFIC),
-        explains=(*_LINK_SYMPTOMS, *_DEVICE_SYMPTOMS, "silent-drop", "link-flaps", UNEXPLAINED),
-        explains_everywhere=(SETTLING,),
-    ),
-    KnownCause(_injected(InjectedFaultKind.DEVICE_TRAFFIC), explains=_DEVICE_SYMPTOMS),
-    KnownCause(_injected(InjectedFaultKind.KILLED), explains=("daemon-stopped", LINK_DOWN, UNEXPLAINED)),
-    KnownCause(_injected(InjectedFaultKind.STANDBY), explains=("node-standby",)),
-    KnownCause(_per_node(failover_test.expired_table, lambda node: node.reachable)),
+    _injected(InjectedFaultKind.CLUSTER_TRAFFIC),
+    _injected(InjectedFaultKind.DEVICE_TRAFFIC),
+    _injected(InjectedFaultKind.KILLED),
+    _injected(InjectedFaultKind.STANDBY),
+    _per_node(failover_test.expired_table, lambda node: node.reachable),
     # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
-    KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
-    KnownCause(_per_node(files.not_a_member, lambda node: node.has_complete_facts), explains=(_EVERYTHING,)),
+    proxmox.removed_nodes,
+    _per_node(files.not_a_member, lambda node: node.has_complete_facts),
     # On Proxmox VE, these causes would otherwise get a fix that pmxcfs undoes or that cannot work.
-    KnownCause(proxmox.local_edit, explains_in_evidence=(start_reasons.VERSION, "conf-differs", "running-differs")),
-    KnownCause(proxmox.own_name_wrong, explains=("name-wrong", "name-on-loopback")),
-    KnownCause(proxmox.shared_address),
+    proxmox.local_edit,
+    proxmox.own_name_wrong,
+    proxmox.shared_address,
     # Faults that prevent corosync from starting.
-    KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
-    KnownCause(_per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable)),
-    # Faults in the kernel's network state. They explain less specific findings about routes and interfaces.
-    KnownCause(
-        _per_node(host_network.netmask_wrong, lambda node: bool(node.processes)),
-        explains=(*_LINK_SYMPTOMS, "route-missing", "route-wrong", daemon.SLOW_NODE),
-        explains_everywhere=("masks-differ", "no-common-network", "daemon-hung"),
-    ),
-    KnownCause(
-        _per_node(host_network.port_down, lambda node: bool(node.processes)),
-        explains=(*_LINK_SYMPTOMS, "no-carrier", "interface-down", "route-missing", "route-wrong"),
-        explains_everywhere=("no-common-network",),
-    ),
-    KnownCause(_per_node(host_network.address_unusable, lambda node: bool(node.processes)), explains=_LINK_SYMPTOMS),
-    KnownCause(_per_node(host_network.static_neighbor, lambda node: bool(node.processes)), explains=_LINK_SYMPTOMS),
+    _per_node(daemon.service_unusable, lambda node: node.is_down),
+    _per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable),
+    _per_node(_start_failure(start_reasons.LIBRARY), lambda node: node.reachable),
+    _per_node(_start_failure(start_reasons.STATE), lambda node: node.reachable),
+    _per_node(daemon.directory_unusable, lambda node: node.facts.root),
+    # Faults in the kernel's network state.
+    _per_node(host_network.netmask_wrong, lambda node: bool(node.processes)),
+    _per_node(host_network.port_down, lambda node: bool(node.processes)),
+    _per_node(host_network.address_unusable, lambda node: bool(node.processes)),
+    _per_node(host_network.static_neighbor, lambda node: bool(node.processes)),
     # Checks shared with `corotui check`.
-    KnownCause(
-        general_checks.link_findings,
-        explains=(LINK_DOWN, "route-wrong", "address-twice"),
-        explains_everywhere=(LINK_MISSING,),
-    ),
-    KnownCause(
-        general_checks.port_held,
-        explains=(LINK_DOWN, "daemon-stopped", quorum.RESTARTS),
-        explains_everywhere=(LINK_MISSING,),
-    ),
-    KnownCause(general_checks.disk_full, explains=(start_reasons.STATE,)),
-    KnownCause(general_checks.mtu_hang, explains=("daemon-hung",)),
-    KnownCause(partial(general_checks.other_findings, severity=Severity.ERROR)),
-    KnownCause(
-        network.duplicate_address, explains=(LINK_DOWN, "silent-drop"), explains_everywhere=(SETTLING, PACKET_LOSS)
-    ),
+    general_checks.link_findings,
+    general_checks.port_held,
+    general_checks.disk_full,
+    general_checks.mtu_hang,
+    partial(general_checks.other_findings, severity=Severity.ERROR),
+    network.duplicate_address,
     # Root's SSH keys are in /etc/pve, so pmxcfs can explain an unreachable node.
-    KnownCause(proxmox.daemon_faults),
+    proxmox.daemon_faults,
     # The corosync daemon.
-    KnownCause(_per_node(daemon.unreachable, lambda node: not node.reachable)),
-    KnownCause(_per_node(daemon.not_installed, lambda node: node.is_down), explains=(_EVERYTHING,)),
+    _per_node(daemon.unreachable, lambda node: not node.reachable),
+    _per_node(daemon.not_installed, lambda node: node.is_down),
     # During boot, missing addresses and failed name lookups are not faults.
-    KnownCause(_per_node(daemon.service_in_transition, lambda node: node.is_waiting), explains=(_EVERYTHING,)),
-    KnownCause(_per_node(daemon.service_in_transition, lambda node: node.is_changing)),
-    KnownCause(
-        _per_node(daemon.out_of_descriptors, lambda node: node.view.hung),
-        explains=(TOOL_HUNG, daemon.SLOW_NODE, "daemon-hung"),
-    ),
-    KnownCause(_per_node(daemon.too_slow, lambda node: node.view.hung), explains=(TOOL_HUNG,)),
-    KnownCause(_per_node(daemon.hung, lambda node: node.view.hung), explains=(TOOL_HUNG,)),
-    KnownCause(_per_node(daemon.running_outside_service, lambda node: node.reachable)),
-    KnownCause(
-        files.encryption_enforced,
-        explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", start_reasons.CONF, start_reasons.AUTHKEY),
-        explains_everywhere=("corosync-versions-differ",),
-    ),
-    KnownCause(
-        _per_node(_start_failure(*daemon.CONF_REASONS), lambda node: node.reachable), explains=("conf-differs",)
-    ),
-    KnownCause(
-        _per_node(_start_failure(start_reasons.LIBRARY), lambda node: node.reachable), explains=("corosync-broken",)
-    ),
-    KnownCause(
-        _per_node(_start_failure(start_reasons.STATE), lambda node: node.reachable), explains=("disk-read-only",)
-    ),
-    KnownCause(
-        _per_node(_start_failure(start_reasons.AUTHKEY), lambda node: node.reachable), explains=("authkey-differs",)
-    ),
-    KnownCause(_per_node(_start_failure(start_reasons.LOG), lambda node: node.reachable)),
+    _per_node(daemon.service_in_transition, lambda node: node.is_waiting),
+    _per_node(daemon.service_in_transition, lambda node: node.is_changing),
+    _per_node(daemon.out_of_descriptors, lambda node: node.view.hung),
+    _per_node(daemon.too_slow, lambda node: node.view.hung),
+    _per_node(daemon.hung, lambda node: node.view.hung),
+    _per_node(daemon.running_outside_service, lambda node: node.reachable),
+    files.encryption_enforced,
+    _per_node(_start_failure(*daemon.CONF_REASONS), lambda node: node.reachable),
+    _per_node(_start_failure(start_reasons.AUTHKEY), lambda node: node.reachable),
+    _per_node(_start_failure(start_reasons.LOG), lambda node: node.reachable),
     # A node's network configuration.
-    KnownCause(network.firewall_while_hung, explains_everywhere=("daemon-hung",)),
-    KnownCause(
-        _per_node(network.address_gone, lambda node: bool(node.facts.interfaces)),
-        explains=(LINK_DOWN,),
-        explains_everywhere=("name-wrong",),
-    ),
-    KnownCause(_per_node(network.address_misplaced, lambda node: node.reachable), explains=(LINK_DOWN,)),
-    KnownCause(_per_node(network.route_missing, lambda node: bool(node.routes)), explains=(LINK_DOWN,)),
-    KnownCause(_per_node(network.route_wrong, lambda node: bool(node.ways)), explains=(LINK_DOWN,)),
-    KnownCause(_per_node(network.nat_redirect, lambda node: bool(node.facts.firewalls)), explains=(LINK_DOWN,)),
-    KnownCause(
-        _per_node(network.queue_drops, lambda node: bool(node.queues)),
-        explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", SETTLING, "link-flaps", "daemon-hung"),
-    ),
-    KnownCause(_per_node(host_network.traffic_control, lambda node: bool(node.processes)), explains=_LINK_SYMPTOMS),
-    KnownCause(_per_node(host_network.conntrack_full, lambda node: node.reachable), explains=_LINK_SYMPTOMS),
-    KnownCause(network.firewall_closed, explains=(LINK_DOWN,)),
-    KnownCause(network.firewall_rules, explains=(LINK_DOWN,)),
+    network.firewall_while_hung,
+    _per_node(network.address_gone, lambda node: bool(node.facts.interfaces)),
+    _per_node(network.address_misplaced, lambda node: node.reachable),
+    _per_node(network.route_missing, lambda node: bool(node.routes)),
+    _per_node(network.route_wrong, lambda node: bool(node.ways)),
+    _per_node(network.nat_redirect, lambda node: bool(node.facts.firewalls)),
+    _per_node(network.queue_drops, lambda node: bool(node.queues)),
+    _per_node(host_network.traffic_control, lambda node: bool(node.processes)),
+    _per_node(host_network.conntrack_full, lambda node: node.reachable),
+    network.firewall_closed,
+    network.firewall_rules,
     # A node's files, followed by faults that may be their consequences.
-    KnownCause(_per_node(files.not_configured, lambda node: node.reachable)),
-    KnownCause(files.authkey_wrong),
-    KnownCause(_per_node(files.conf_missing, lambda node: node.has_complete_facts)),
-    KnownCause(partial(files.conf_differs, splits_ring=True), explains=(LINK_DOWN, "qdevice-not-running")),
-    KnownCause(partial(files.conf_differs, splits_ring=False)),
-    KnownCause(files.conf_not_applied),
-    KnownCause(files.conf_loaded_by_some, explains=(LINK_DOWN,), explains_everywhere=("running-differs",)),
-    KnownCause(_per_node(files.running_conf_differs, lambda node: node.is_running)),
-    KnownCause(_per_node(daemon.directory_unusable, lambda node: node.facts.root), explains=("disk-read-only",)),
-    KnownCause(_per_node(daemon.stopped, lambda node: node.is_down)),
+    _per_node(files.not_configured, lambda node: node.reachable),
+    files.authkey_wrong,
+    _per_node(files.conf_missing, lambda node: node.has_complete_facts),
+    partial(files.conf_differs, splits_ring=True),
+    partial(files.conf_differs, splits_ring=False),
+    files.conf_not_applied,
+    files.conf_loaded_by_some,
+    _per_node(files.running_conf_differs, lambda node: node.is_running),
+    _per_node(daemon.stopped, lambda node: node.is_down),
     # What the running daemons have loaded, and the packets that they discard.
-    KnownCause(_per_node(outdated.address_not_loaded, lambda node: node.is_running), explains=(LINK_DOWN,)),
-    KnownCause(discarded_packets.undecrypted, explains=_LINK_SYMPTOMS),
-    KnownCause(discarded_packets.rejected, explains=_LINK_SYMPTOMS),
-    KnownCause(discarded_packets.foreign_packets),
-    KnownCause(
-        _per_node(host_network.cpu_limited, lambda node: bool(node.processes)),
-        explains=(latency.LATENCY_HIGH, "scheduling-pause", PACKET_LOSS, daemon.SLOW_NODE),
-    ),
+    _per_node(outdated.address_not_loaded, lambda node: node.is_running),
+    discarded_packets.undecrypted,
+    discarded_packets.rejected,
+    discarded_packets.foreign_packets,
+    _per_node(host_network.cpu_limited, lambda node: bool(node.processes)),
     # The network between the nodes, and the cluster as a whole.
-    KnownCause(
-        _per_node(quorum.paused_between_samples, lambda node: node.is_running),
-        explains=(PACKET_LOSS, LINK_DOWN),
-        explains_everywhere=(SETTLING,),
-    ),
-    KnownCause(packets.link_missing),
-    KnownCause(latency.latency_high, explains=(*_LINK_SYMPTOMS, "link-flaps", "path-mtu-small", "retransmits")),
-    KnownCause(
-        packets.packets_lost, explains=(LINK_DOWN, SETTLING, "retransmits"), explains_everywhere=(OUTPUT_UNUSABLE,)
-    ),
-    KnownCause(packets.links_lost),
-    KnownCause(_per_node(quorum.unexplained, lambda node: node.is_responsive)),
-    KnownCause(_per_node(quorum.answer_unusable, lambda node: node.is_responsive)),
-    KnownCause(quorum.split_brain),
-    KnownCause(quorum.unexpected_members_or_votes),
-    # While qnetd withholds its decision, a new membership cannot form.
-    KnownCause(qnetd.name_clash, explains_everywhere=(*qnetd.SYMPTOMS, *TRANSIENT_CODES)),
-    KnownCause(quorum.qdevice_faults),
-    KnownCause(health.missing_votes),
-    KnownCause(quorum.unhealthy_without_cause),
-    KnownCause(quorum.forced_quorum),
-    KnownCause(quorum.membership_forming),
-    KnownCause(_per_node(quorum.scheduling_pause, lambda node: node.reachable)),
+    _per_node(quorum.paused_between_samples, lambda node: node.is_running),
+    packets.link_missing,
+    latency.latency_high,
+    packets.packets_lost,
+    packets.links_lost,
+    _per_node(quorum.unexplained, lambda node: node.is_responsive),
+    _per_node(quorum.answer_unusable, lambda node: node.is_responsive),
+    quorum.split_brain,
+    quorum.unexpected_members_or_votes,
+    qnetd.name_clash,
+    quorum.qdevice_faults,
+    health.missing_votes,
+    quorum.unhealthy_without_cause,
+    quorum.forced_quorum,
+    quorum.membership_forming,
+    _per_node(quorum.scheduling_pause, lambda node: node.reachable),
     # Pacemaker.
-    KnownCause(pacemaker.pacemaker_problems),
-    KnownCause(client_ports.closed_ports),
-    KnownCause(client_ports.unused_addresses),
+    pacemaker.pacemaker_problems,
+    client_ports.closed_ports,
+    client_ports.unused_addresses,
     # Proxmox VE.
-    KnownCause(proxmox.other_faults),
+    proxmox.other_faults,
     # Problems that do not affect the cluster yet.
-    KnownCause(proxmox.unsafe_settings),
-    KnownCause(outdated.key_not_loaded),
-    KnownCause(_per_node(host_network.bond_degraded, lambda node: node.reachable)),
-    KnownCause(_per_node(general_checks.missing_evidence, lambda node: node.reachable)),
-    KnownCause(partial(general_checks.other_findings, severity=Severity.WARNING)),
-    KnownCause(packets.path_mtu_small, explains=("retransmits",)),
-    KnownCause(packets.excessive_retransmits),
-    KnownCause(_per_node(daemon.not_enabled, lambda node: node.reachable)),
-    KnownCause(_per_node(daemon.pacemaker_not_enabled, lambda node: node.reachable)),
-    KnownCause(_per_node(files.authkey_readable, lambda node: node.reachable)),
-    KnownCause(_per_node(daemon.no_realtime, lambda node: node.is_running)),
-    KnownCause(files.pings_outdated),
-    KnownCause(_per_node(daemon.log_not_read, lambda node: node.reachable)),
-    KnownCause(quorum.repeated_restarts, explains=("daemon-stopped", LINK_DOWN)),
-    KnownCause(quorum.recently_lost, explains=(quorum.RESTARTS,)),
-    KnownCause(packets.links_flap, explains=(LINK_DOWN, PACKET_LOSS, "interface-down", "no-carrier")),
+    proxmox.unsafe_settings,
+    outdated.key_not_loaded,
+    _per_node(host_network.bond_degraded, lambda node: node.reachable),
+    _per_node(general_checks.missing_evidence, lambda node: node.reachable),
+    partial(general_checks.other_findings, severity=Severity.WARNING),
+    packets.path_mtu_small,
+    packets.excessive_retransmits,
+    _per_node(daemon.not_enabled, lambda node: node.reachable),
+    _per_node(daemon.pacemaker_not_enabled, lambda node: node.reachable),
+    _per_node(files.authkey_readable, lambda node: node.reachable),
+    _per_node(daemon.no_realtime, lambda node: node.is_running),
+    files.pings_outdated,
+    _per_node(daemon.log_not_read, lambda node: node.reachable),
+    quorum.repeated_restarts,
+    quorum.recently_lost,
+    packets.links_flap,
     # What the daemons log, if nothing above accounts for it.
-    KnownCause(logged_errors.ongoing_errors),
-    KnownCause(logged_errors.recent_errors),
-    KnownCause(_per_node(outdated.restart_pending, lambda node: node.reachable)),
+    logged_errors.ongoing_errors,
+    logged_errors.recent_errors,
+    _per_node(outdated.restart_pending, lambda node: node.reachable),
 )
-"""All known causes of faults, in the order in which they are checked.
-
-A check can use the findings of earlier checks.
-"""
-CAUSE_COUNT = len(_CAUSES)
+"""All checks, the more specific ones first. A check that concludes by elimination reads the earlier findings."""
+CAUSE_COUNT = len(_CHECKS)
 """The number of checks in a diagnosis."""
 
 
 def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
-    """Return the findings: split brain first, then errors (certain before likely), then warnings and notes.
+    """Return the findings as `assess_findings` orders them.
 
     A cause that affects several nodes produces one finding, and its symptoms are omitted. A node that is outside the
     cluster for no known reason produces an `unknown` finding with the last lines of its log.
     """
-    found: list[tuple[Finding, KnownCause]] = []
+    found: list[Finding] = []
     context = replace(context, checked=tuple(general_checks.check(context)))
-    for cause in _CAUSES:
-        current = replace(context, found=tuple(finding for finding, _ in found))
-        found += [(finding, cause) for finding in cause.check(current) if not _is_duplicate(finding, current.found)]
-    distinct = [finding for finding in _without_symptoms(found) if not placement.is_address_of_split(context, finding)]
-    distinct = [placement.with_address_owner(context, finding) for finding in distinct]
-    ranked = pacemaker.in_causal_order(context, sorted(distinct, key=_rank))
+    for check in _CHECKS:
+        current = replace(context, found=tuple(found))
+        found += [finding for finding in check(current) if not _is_duplicate(finding, current.found)]
+    ranked = assess_findings(found)
     ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
     ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]
     ranked = [logged_errors.with_logged_reason(context, finding) for finding in ranked]
@@ -319,9 +236,9 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
         replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
         for finding in ranked
     ]
-    causes = group_by_cause(with_errors_and_differences(context, ranked))
+    causes = assess_findings(group_by_cause(with_errors_and_differences(context, ranked)))
     causes = [dead_nodes.with_power_advice(context, finding) for finding in quorum.with_quorum_loss(context, causes)]
-    return (*dead_nodes.with_dead_node_fix(context, causes), *unchecked_findings(context.ring))
+    return tuple(assess_findings((*dead_nodes.with_dead_node_fix(context, causes), *unchecked_findings(context.ring))))
 
 
 def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:
@@ -331,40 +248,6 @@ def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:
         for earlier in found
         if earlier.node
     )
-
-
-def _rank(finding: Finding) -> tuple[object, ...]:
-    """Return the sort key of a finding. False sorts before True."""
-    return (
-        finding.code not in (SPLIT_BRAIN, SEPARATE_RINGS),
-        finding.severity is not Severity.ERROR,
-        finding.severity is Severity.INFO,
-        finding.code in (quorum.RECENTLY_LOST, "fencing-off", "resource-no-monitor"),  # not current faults
-        not finding.certain and finding.code != "silent-drop",  # the loss is proven, although its location is not
-        finding.severity.rank,
-        finding.code == files.NOT_APPLIED,
-    )
-
-
-def _without_symptoms(found: Sequence[tuple[Finding, KnownCause]]) -> list[Finding]:
-    """Remove the findings that are symptoms of others. A cause becomes an error if one of its symptoms is an error."""
-    sources: dict[tuple[str, str], int] = {}
-    for number, (finding, cause) in enumerate(found):
-        keys = [(code, name) for code in cause.explains for name in affected_nodes(finding)]
-        keys += [(code, item.node) for code in cause.explains_in_evidence for item in finding.evidence if item.node]
-        for key in (*keys, *((code, "") for code in cause.explains_everywhere)):
-            sources.setdefault(key, number)
-    kept = dict(enumerate(finding for finding, _ in found))
-    for number, (finding, cause) in enumerate(found):
-        keys = [(finding.code, name) for name in ("", *affected_nodes(finding))]
-        keys.append((_EVERYTHING, finding.node or ""))
-        candidates = [sources[key] for key in keys if key in sources]
-        source = next((index for index in candidates if found[index][1] is not cause), None)
-        if source is not None:
-            del kept[number]
-            if finding.severity is Severity.ERROR and source in kept:
-                kept[source] = replace(kept[source], severity=Severity.ERROR)
-    return [*kept.values()]
 
 
 def _make_manual(remedy: Remedy) -> Remedy:
@@ -444,6 +327,8 @@ def _merged(group: Sequence[Finding]) -> Finding:
     return replace(
         first,
         node=None,
+        about=tuple(subject for finding in group for subject in finding.about),
+        breaks=tuple(subject for finding in group for subject in finding.breaks),
         what=f"{first.what.rstrip('.')}. The same applies to {format_list(names, most=MAX_LISTED)}.",
         place=first.place if all(finding.place == first.place for finding in others) else "",
         evidence=tuple(item for finding in group for item in finding.evidence[:per_node])[:_MAX_EVIDENCE],

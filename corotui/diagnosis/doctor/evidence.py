@@ -50,6 +50,8 @@ class NodeEvidence:
     """The reason why the node is unreachable. If set, no other data was collected."""
     next_step: str = ""
     """Advice on how to fix the connection failure in `error`, if any is available."""
+    is_rejected: bool = False
+    """True if sshd has presented a host key that corotui does not accept."""
     is_pending: bool = False
     """True in a preliminary result if the node has neither responded nor failed yet. `error` is then set too."""
     facts: NodeFacts = field(default_factory=lambda: NodeFacts("", 0.0))
@@ -135,6 +137,11 @@ class NodeEvidence:
     """A message for each command that timed out."""
     left_out: tuple[str, ...] = ()
     """A message for each command whose output was truncated because it exceeded the size limits."""
+
+    @property
+    def has_answered(self) -> bool:
+        """True if the login has failed, although the machine's sshd works."""
+        return self.is_rejected or self.view.login_failed
 
     @property
     def reachable(self) -> bool:

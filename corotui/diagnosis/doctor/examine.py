@@ -14,12 +14,12 @@ from corotui.cluster.finding import (
     PACKET_LOSS,
     PEERS_NOT_CHECKED,
     RESPONSE_PENDING,
-    SPLIT_BRAIN,
     Finding,
     Severity,
 )
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes.data import problems_in
 from corotui.diagnosis.doctor.causes.dead_nodes import awaited_nodes, pacemaker_names
 from corotui.diagnosis.doctor.causes.packets import size_trials
@@ -259,7 +259,7 @@ def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tu
     nodes = [node for node in context.nodes if node.name not in retired]
     findings = diagnose(build_context(cluster, nodes, on_nodes))
     others = (finding for finding in findings if not changes.explains(finding, retired))
-    return tuple(sorted((changes.finding(), *others), key=lambda finding: finding.code != SPLIT_BRAIN))
+    return tuple(assess_findings((changes.finding(), *others)))
 
 
 def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -24,7 +24,7 @@ from corotui.diagnosis.doctor.injected_fault import FAULT_SECTION, parse_injecte
 from corotui.diagnosis.doctor.listeners import LISTENERS_SECTION, parse_listeners
 from corotui.diagnosis.doctor.loaded_files import LOADED_SECTION, parse_loaded_files
 from corotui.diagnosis.doctor.network_state import NETWORK_SECTIONS, parse_network_state
-from corotui.errors import CorotuiError, NodeUnreachableError
+from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
 from corotui.monitor.qdevice import QDEVICE_SECTIONS
@@ -89,7 +89,8 @@ async def gather(
 def _evidence(name: str, result: NodeEvidence | CorotuiError) -> NodeEvidence:
     if isinstance(result, NodeEvidence):
         return result
-    return NodeEvidence(name, unreachable_view(name, result), error=result.what, next_step=result.next_step)
+    node = NodeEvidence(name, unreachable_view(name, result), error=result.what, next_step=result.next_step)
+    return replace(node, is_rejected=isinstance(result, HostKeyError))
 
 
 def _pending(name: str) -> NodeEvidence:

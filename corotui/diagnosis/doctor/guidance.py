@@ -8,9 +8,6 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy
 from corotui.cluster.phrasing import format_list
 
-PAST_CODES = ("incident", "lost-lately")
-"""The codes of findings about what is over."""
-
 
 @dataclass(frozen=True, slots=True)
 class Guidance:

@@ -9,6 +9,8 @@ from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
+from corotui.cluster.subject import Part, subjects_on
+from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST, RESTARTS
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.diagnosis.doctor.symptoms import DAEMON_CODES
@@ -45,6 +47,17 @@ _RESETS = (
     IncidentKind.WATCHDOG_RESET,
     IncidentKind.UNEXPECTED_REBOOT,
 )
+_PARTS = {
+    **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
+    **dict.fromkeys((TriggerKind.PACKETS_REJECTED, TriggerKind.RECEIVE_FAILED), Part.DELIVERY),
+    **dict.fromkeys((TriggerKind.UNREACHABLE, TriggerKind.PAUSE_OR_NETWORK, TriggerKind.UNKNOWN), Part.MEMBERSHIP),
+    **dict.fromkeys((TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE), Part.COROSYNC),
+    TriggerKind.SILENT: Part.MACHINE,
+    TriggerKind.PAUSE: Part.SCHEDULING,
+    TriggerKind.QDEVICE_LOST: Part.DEVICE_VOTE,
+    TriggerKind.VOTES_LOST: Part.QUORUM,
+}
+"""The part whose failure the logs show. Only a finding that breaks this part can be the cause."""
 
 
 def incident_finding(incident: Incident, command: str = "") -> Finding:
@@ -83,12 +96,15 @@ def _is_failure(incident: Incident) -> bool:
 
 
 def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
-    """Return the findings, explained by the incidents, with a recent incident after the current problems."""
+    """Return the findings, explained by the incidents, with those with which a current problem began, and one more."""
     fenced = _repeatedly_fenced_for_resources(incidents, now)
     findings = [item for item in findings if item.code not in (RECENTLY_LOST, RESTARTS) or item.node not in fenced]
     findings = list(_without_tested_losses(findings, incidents, now))
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
+    onsets = [incident for incident in recent if _is_onset(incident, incidents, findings)]
+    findings += map(_onset_finding, onsets)
+    recent = [incident for incident in recent if incident not in onsets]
     if not recent:
         return tuple(_explained(finding, incidents) for finding in findings)
     main = _main_incident(recent)
@@ -98,9 +114,24 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
             explained.append(_explained(finding, incidents))
         elif finding.severity is not Severity.INFO:  # repeated losses are a problem of their own
             explained.append(finding)
-    current = [index for index, finding in enumerate(explained, 1) if _is_current_problem(finding)]
-    explained.insert(max(current, default=0), _recent_finding(recent))
-    return tuple(explained)
+    return (_recent_finding(recent), *explained)
+
+
+def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Sequence[Finding]) -> bool:
+    """True if nothing has happened to the incident's nodes since, and a current finding explains it."""
+    if any(_latest(incidents, node) is not incident for node in incident.nodes) or incident.trigger.kind not in _PARTS:
+        return False
+    onset = _onset_finding(incident)
+    return any(explains(finding, onset) for finding in findings)
+
+
+def _onset_finding(incident: Incident) -> Finding:
+    nodes = (incident.trigger.node,) if incident.trigger.node else incident.nodes
+    part = _PARTS[incident.trigger.kind]
+    witnesses = sorted({entry.event.node for entry in incident.timeline})
+    if part is Part.DELIVERY and len(witnesses) == 2:  # the logs of two nodes cannot show which end has failed
+        nodes = tuple(witnesses)
+    return replace(incident_finding(incident), about=subjects_on(nodes or ("",), part))
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:

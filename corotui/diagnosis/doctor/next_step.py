@@ -16,6 +16,7 @@ from corotui.cluster.finding import (
     Severity,
 )
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.causes import data
 from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL, objections_to_declaring
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
@@ -23,7 +24,7 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
-from corotui.diagnosis.doctor.guidance import PAST_CODES, Guidance
+from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
@@ -99,9 +100,12 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     outage = " ".join((*_splits(state, findings), *_lacks(context, state), *_blockers(context, state, view)))
     is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
+    if any(finding.role is Role.PROBLEM for finding in findings):
+        candidates = [finding for finding in candidates if finding.role is not Role.RISK]
     is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
     may_be_split = bool(objections_to_declaring(context))
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
+    candidates.sort(key=lambda finding: finding.code == UNCLEAN)  # without quorum, Pacemaker fences no node anyway
     chosen = min(candidates, key=urgency, default=None)
     if chosen is not None and chosen.remedies[0].starts_daemon:
         # A start can promote a node. A held node may have the newest data, so it must be eligible by then.
@@ -118,7 +122,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
 
 
 def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
-    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.code in PAST_CODES or not finding.remedies:
+    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.is_past or not finding.remedies:
         return False
     first = finding.remedies[0]
     if first.is_automatic or first.manual_commands:

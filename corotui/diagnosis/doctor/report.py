@@ -16,15 +16,14 @@ from typing import Any
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, with_effects_folded
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
+from corotui.diagnosis.doctor.case import Case, assess
 from corotui.diagnosis.doctor.context import build_context
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.explanations import with_changes
-from corotui.diagnosis.doctor.incident_findings import with_incidents
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LoggedChange
 from corotui.diagnosis.incidents.text import headline, summary
 from corotui.diagnosis.review.model import Review
@@ -76,8 +75,7 @@ class Bundle:
     def diagnose(self) -> tuple[Finding, ...]:
         """Diagnose the stored evidence with the checks of the current corotui version."""
         context = build_context(self.cluster, self.nodes, self.conf)
-        findings = with_changes(context, diagnose(context), self.changes)
-        return with_incidents(findings, self.incidents, self.made_at)
+        return assess(Case(diagnose(context), context, self.made_at, incidents=self.incidents, changes=self.changes))
 
 
 FORMAT = 1
@@ -232,7 +230,7 @@ def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
         _element("h1", f"Cluster {name}"),
         _element("p", f"{format_count(len(bundle.nodes), 'node')}, {made}, corotui {bundle.made_by}", "context"),
         _element("h2", "Findings"),
-        *(_finding(finding) for finding in findings),
+        *map(_finding, with_effects_folded(findings, None)),
         *([] if findings else [_element("p", "No problems found.")]),
         *_incidents(bundle),
         *_review(bundle.review),
@@ -295,6 +293,7 @@ def _finding(finding: Finding) -> str:
             _element("h3", finding.what, finding.severity.value),
             _element("p", f"{_SEVERITY_LABELS[finding.severity]}, {certainty}, {finding.code}", "context"),
             _element("p", finding.why) if finding.why else "",
+            *(_element("p", f"Effect: {text}") for text in finding.effects),
             _bullet_list((*evidence, *(f"Ruled out: {cause}" for cause in finding.ruled_out))),
             *map(_remedy, finding.remedies),
         )

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import product
+from itertools import combinations, product
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.monitor.model import LinkEnds
@@ -194,6 +195,11 @@ def link_severity(context: DiagnosisContext, node: NodeEvidence) -> Severity:
     return Severity.ERROR if context.is_outside_ring(node.name) or node.view.hung else Severity.WARNING
 
 
+def hung_daemons(context: DiagnosisContext) -> tuple[Subject, ...]:
+    """Return the daemons that a fault of the network may have hung. A frozen one has another cause."""
+    return subjects_on((node.name for node in context.nodes if node.view.hung and not node.is_frozen), Part.COROSYNC)
+
+
 def describe_redundancy(context: DiagnosisContext, name: str) -> str:
     """Return a sentence about what remains for a node that has lost a link."""
     if lost := _lost_peers(context, name):
@@ -209,6 +215,17 @@ def is_accounted_for(context: DiagnosisContext, name: str) -> bool:
     Two nodes that cannot reach each other cannot be members of the same partition.
     """
     return any(name == other or are_disconnected(context, name, other) for other in context.explained)
+
+
+def is_divided(context: DiagnosisContext) -> bool:
+    """True unless all running daemons are members of one partition, and stay so."""
+    running = [node for node in context.nodes if node.is_running]
+    for node, other in combinations(running, 2):
+        if node.is_forming or other.is_forming or are_disconnected(context, node.name, other.name):
+            return True
+        if other.name not in node.view.members or node.name not in other.view.members:
+            return True
+    return False
 
 
 def is_isolated(context: DiagnosisContext, name: str) -> bool:

@@ -13,7 +13,7 @@ from functools import lru_cache
 from corotui.classes import dataclass
 from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.known_lines import STARTED_BY_SYSTEMD, KnownLine, Subject, event_subject, look_up_line
+from corotui.stack.logs.known_lines import STARTED_BY_SYSTEMD, KnownLine, LineSubject, event_subject, look_up_line
 from corotui.stack.logs.model import LogEvent
 from corotui.stack.messages.dictionary import ExplainedMessage, Message
 
@@ -68,7 +68,7 @@ class LoggedCondition:
         return _UNITS_BY_FILE.get(message.file, COROSYNC_UNIT)
 
 
-_Identity = tuple[str, str, Subject]
+_Identity = tuple[str, str, LineSubject]
 
 
 @dataclass(slots=True)
@@ -235,7 +235,7 @@ def _is_ended_by_boot(message: Message, boot: LogEvent) -> bool:
     return "start" not in message.prevents  # only a successful start shows that its obstacle is gone
 
 
-def _covers(end: Subject, problem: Subject) -> bool:
+def _covers(end: LineSubject, problem: LineSubject) -> bool:
     """True if a line about the end of a problem is about the same node, link and device."""
     if end.nodes and end.nodes != problem.nodes:
         return False

@@ -23,7 +23,7 @@ STARTED_BY_SYSTEMD = (
 """The units of the cluster stack whose start only systemd's message shows."""
 
 
-class Subject(NamedTuple):
+class LineSubject(NamedTuple):
     """What a message is about. An empty field is not stated in the message."""
 
     nodes: frozenset[str] = frozenset()
@@ -41,7 +41,7 @@ class KnownLine(NamedTuple):
     pid: int | None
     explanation: ExplainedMessage | None
     event: LogEvent | None
-    subject: Subject
+    subject: LineSubject
     signals: frozenset[str]
     """The names by which a problem can wait for this line: its dictionary key and its kind."""
 
@@ -62,18 +62,18 @@ def look_up_line(line: str) -> KnownLine:
     return KnownLine(host, pid, explanation, event, _subject(explanation, event), _signals(explanation, event))
 
 
-def event_subject(event: LogEvent) -> Subject:
+def event_subject(event: LogEvent) -> LineSubject:
     """Return what an event is about."""
     link = "" if event.link is None else str(event.link)
     if event.target:
-        return Subject(frozenset({comparable_name(event.target)}), resource=event.resource)
+        return LineSubject(frozenset({comparable_name(event.target)}), resource=event.resource)
     if event.kind is LogKind.LEAVE_MISSING:
-        return Subject(frozenset(map(str, event.left)))
+        return LineSubject(frozenset(map(str, event.left)))
     if event.node_id is not None:
-        return Subject(frozenset({str(event.node_id)}), link)
+        return LineSubject(frozenset({str(event.node_id)}), link)
     if event.kind is LogKind.SBD_UNHEALTHY:
-        return Subject(device=event.unit)  # SBD's messages name a disk and another watcher in the same place
-    return Subject(link=link, device=event.device)
+        return LineSubject(device=event.unit)  # SBD's messages name a disk and another watcher in the same place
+    return LineSubject(link=link, device=event.device)
 
 
 def _is_table_better(explanation: ExplainedMessage | None, event: LogEvent) -> bool:
@@ -84,13 +84,13 @@ def _is_table_better(explanation: ExplainedMessage | None, event: LogEvent) -> b
     return event.kind in message.events and message.event_ok not in (None, event.ok)
 
 
-def _subject(explanation: ExplainedMessage | None, event: LogEvent | None) -> Subject:
-    if event is not None and (subject := event_subject(event)) != Subject():
+def _subject(explanation: ExplainedMessage | None, event: LogEvent | None) -> LineSubject:
+    if event is not None and (subject := event_subject(event)) != LineSubject():
         return subject
     values = {} if explanation is None else explanation.values
     words = values.get("node", "").split()
     nodes = frozenset({comparable_name(words[0].strip("'"))} if words else ())
-    return Subject(nodes, values.get("link", ""), values.get("device", ""), values.get("resource", ""))
+    return LineSubject(nodes, values.get("link", ""), values.get("device", ""), values.get("resource", ""))
 
 
 def _signals(explanation: ExplainedMessage | None, event: LogEvent | None) -> frozenset[str]:

@@ -14,6 +14,7 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.cluster.finding import Finding, Severity
+from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.file_incidents import incident_results
 from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, with_incidents
 from corotui.diagnosis.doctor.past_events import diagnose_past, examined_period, incident_at
@@ -31,7 +32,7 @@ NOTE = Finding(Severity.INFO, "note", "A note.")
 
 def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() -> None:
     incident = only_incident(FAILED_RESOURCE)
-    stopped, warning, note = with_incidents([STOPPED, NOTE], [incident], START + 200)
+    stopped, warning, note = assess_findings(with_incidents([STOPPED, NOTE], [incident], START + 200))
     assert short_cause(incident) in stopped.why
     assert (warning.code, warning.severity, warning.node) == ("incident", Severity.WARNING, "b")
     assert note == NOTE

@@ -579,8 +579,9 @@ async def test_wait_for_all_finding_lists_the_missing_nodes(nodes: Nodes) -> Non
         remove_from_ring(nodes, name)
         nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
     set_votes(nodes["node1"], 3, 1, "WaitForAll")
-    first = (await findings(nodes))[0]
-    assert (first.code, first.node) == ("waits-for-all", "node1")
+    cause, first, *_ = await findings(nodes)
+    assert (first.code, first.node, first.cause.code) == ("waits-for-all", "node1", cause.code)
+    assert cause.code == "node-unreachable"
     assert nodes_in(first.what) == ["node1", "node2", "node3"]
     assert not first.remedies[0].is_automatic
     assert "quorum.cancel_wait_for_all u8 1" in first.chosen_remedies[0].commands[-1]

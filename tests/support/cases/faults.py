@@ -149,7 +149,7 @@ ODDITIES = {
         Oddity(
             "stale-hosts-line",
             'sed -i "/[[:space:]]$PEER$/d" /etc/hosts; echo "192.0.2.7 $PEER" >>/etc/hosts',
-            ("name-wrong",),
+            ("name-wrong", "name-differs"),
         ),
         Oddity("own-name-on-loopback", 'sed -i "1i 127.0.1.1 $(hostname)" /etc/hosts'),
         Oddity("key-readable", "chmod 644 /etc/corosync/authkey", ("authkey-readable",)),

@@ -14,6 +14,7 @@ from tests.support.cases.truth import Truth
 Document = Mapping[str, Any]
 
 _ABOUT_THE_PAST = ("incident", "lost-lately", "resource-failed-once", "scheduling-pause")
+_EDITED_CONF = ("conf-differs", "conf-refused", "not-in-nodelist")
 _HARMS = ("split-brain", "resource-twice")
 """Ending these is the right next step, whatever has caused them."""
 _WITHOUT_FENCING = ("fencing-off", "quorum-policy")
@@ -40,7 +41,11 @@ def grade(case: RecordedCase, doctor: Document, status: Document) -> Grade:
     active = [item for item in case.injections if item.course is not Course.OVER]
     findings = [finding for finding in doctor["findings"] if finding["severity"] in ("error", "warning")]
     odd_codes = {code for name, _ in case.scenario.oddities for code in ODDITIES[name].codes}
-    harmless = {*odd_codes, *(_WITHOUT_FENCING if case.scenario.stack in (Stack.UNFENCED, Stack.WEB) else ())}
+    harmless = {
+        "tool-hung",
+        *odd_codes,
+        *(_WITHOUT_FENCING if case.scenario.stack in (Stack.UNFENCED, Stack.WEB) else ()),
+    }
 
     if any(item.course is not Course.LASTING for item in case.injections):
         harmless.update(_ABOUT_THE_PAST)
@@ -71,6 +76,25 @@ def grade(case: RecordedCase, doctor: Document, status: Document) -> Grade:
         all(_is_observed(finding, case.before) or _is_observed(finding, case.after) for finding in claims),
         _views_agree(case, doctor, status, has_problem=bool(problems)),
     )
+
+
+def false_claims_without(case: RecordedCase, index: int) -> list[str]:
+    """Return the certain findings that are not true if one reply to the doctor is lost."""
+    conversation = case.conversations["doctor"]
+    complete = case.replay("doctor", "--json").document["findings"]
+    known = {(finding["code"], finding["node"]) for finding in complete}
+    known.update((code, None) for code, _ in tuple(known))
+    known.add(("node-unreachable", conversation.replies[index].node))
+    known.update((code, None) for name, _ in case.scenario.oddities for code in ODDITIES[name].codes)
+    if any(code in _EDITED_CONF for item in case.injections for code in item.fault.codes):
+        known.add(("conf-not-applied", None))  # the edited file differs from the cluster directory too
+    claims = []
+    for finding in case.replay("doctor", "--json", conversation=conversation.without(index)).document["findings"]:
+        is_claim = finding["certain"] and finding["severity"] != "info" and finding["code"] not in _ABOUT_THE_PAST
+        is_true = (finding["code"], finding["node"]) in known or _is_observed(finding, case.before)
+        if is_claim and not is_true and not any(_names(finding, item) for item in case.injections):
+            claims.append(f"[{finding['code']}] {finding['what']}")
+    return claims
 
 
 def _names(finding: Document, injection: Injection) -> bool:

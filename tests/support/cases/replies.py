@@ -27,6 +27,8 @@ from tests.support.simulation.clock import Clock, VirtualLoop
 from tests.support.vms.replay import query_name
 
 LOGIN = "login"
+_SAMPLE = "sh ring"
+"""This reply is never repeated, because its counters would seem to stand still."""
 _SENTINEL = re.compile(r"corotui-[0-9a-f]{16}")
 _RECORDED_SENTINEL = "corotui-" + "0" * 16
 _BYTES = "latin-1"  # maps every byte to one character
@@ -123,26 +125,28 @@ def record(*words: str | Path) -> tuple[Answer, Conversation]:
 
 
 class _RecordedNode:
-    """A Shell that gives each reply once, because a repeated sample would look like counters that stand still."""
+    """A Shell that gives the replies to each query in their order, and then repeats the last one."""
 
     def __init__(self, node: str, replies: Iterable[NodeReply], unrecorded: list[str]) -> None:
         self.node = node
         self._waiting = [reply for reply in replies if reply.node == node]
         self._unrecorded = unrecorded
-        self._login: NodeReply | None = None
+        self._latest: dict[str, NodeReply] = {}
 
     def _next(self, query: str) -> NodeReply | None:
         reply = next((reply for reply in self._waiting if reply.query == query), None)
-        if reply is not None:
-            self._waiting.remove(reply)
+        if reply is None:
+            return None if query == _SAMPLE else self._latest.get(query)
+        self._waiting.remove(reply)
+        self._latest[query] = reply
         return reply
 
     async def log_in(self) -> _RecordedNode:
-        self._login = self._next(LOGIN) or self._login
-        if self._login is None or self._login.seconds is None:
+        reply = self._next(LOGIN)
+        if reply is None or reply.seconds is None:
             await asyncio.sleep(10)
             raise errors.NodeUnreachableError("the connection timed out", node=self.node, stage="connect")
-        await self._deliver(self._login, b"")
+        await self._deliver(reply, b"")
         return self
 
     async def run(self, command: str, *, stdin: bytes | None = None, timeout: float = 30.0, **_: Any) -> CommandResult:

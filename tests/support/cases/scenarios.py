@@ -74,6 +74,8 @@ def scenario_of(seed: int) -> Scenario:
         if injection is not None:
             injections.append(injection)
     oddities = [(name, chance.choice(cluster.names)) for name in chance.sample(list(ODDITIES), chance.randint(0, 3))]
+    if any(item.fault.is_alone for item in injections):  # corosync.conf then has names, so /etc/hosts matters
+        oddities = [(name, node) for name, node in oddities if "/etc/hosts" not in ODDITIES[name].script]
     return Scenario(seed, size, cluster.links, has_device, stack, tuple(injections), tuple(oddities))
 
 

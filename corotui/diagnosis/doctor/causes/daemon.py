@@ -20,6 +20,7 @@ from corotui.cluster.finding import (
     Severity,
 )
 from corotui.cluster.phrasing import format_age, format_clock, format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.conf.constants import CONF_DIR, CONF_PATH, STATE_DIR
 from corotui.conf.document import parse
 from corotui.conf.host import parse_address
@@ -76,8 +77,9 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     """`node-unreachable`: SSH fails. The node's cluster membership distinguishes a dead host from a stopped sshd."""
     if node.name in context.ring.unchecked:
         return
+    access = (Subject(Part.ACCESS, node.name),)
     if node.view.sudo_advice:
-        yield sudo_refusal(node.view)
+        yield replace(sudo_refusal(node.view), about=access)
         return
     links = [
         (peer.name, link)
@@ -109,6 +111,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         if down and not up:
             evidence.append(Evidence(f"all links to {node.name} are down", seen_by, STATS))
     manual = node.next_step or UNRESPONSIVE_ADVICE
+    is_running = node.has_answered or any(node.name in other.view.members for other in context.nodes)
     yield Finding(
         Severity.ERROR,
         NODE_UNREACHABLE,
@@ -116,6 +119,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why=why,
         evidence=tuple(evidence),
         remedies=(Remedy(f"restore SSH access to {node.name}", node.name, privileged=False, manual=manual),),
+        about=access if is_running else (),
     )
 
 
@@ -144,7 +148,8 @@ def service_in_transition(context: DiagnosisContext, node: NodeEvidence) -> Iter
     activity = "stopping" if node.unit.active == "deactivating" else "starting"
     what = f"corosync on {node.name} is {activity}."
     evidence = (Evidence(_describe_unit(node), node.name, "systemctl show corosync"),)
-    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, certain=False)
+    about = (Subject(Part.NODE if node.is_waiting else Part.COROSYNC, node.name),)
+    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, certain=False, about=about)
 
 
 def _waiting_for_unit(node: NodeEvidence) -> Finding:
@@ -163,6 +168,7 @@ def _waiting_for_unit(node: NodeEvidence) -> Finding:
         evidence=(Evidence(f"the start job of {unit} is still running", node.name, "systemctl list-jobs"),),
         remedies=(Remedy(f"check {unit} on {node.name}", node.name, manual=manual),),
         certain=is_blocked,
+        about=(Subject(Part.NODE, node.name),),
     )
 
 
@@ -211,6 +217,7 @@ def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterato
                 Evidence(f"logged at least {len(lines)} times since {since}", node.name, "journal"),
             ),
             remedies=(remedies.start(context, node, f"restart corosync on {node.name}"),),
+            breaks=(Subject(Part.LOAD, node.name),),
         )
 
 
@@ -236,6 +243,7 @@ def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         evidence=tuple(evidence),
         remedies=(remedy,),
         certain=bool(node.processes),
+        breaks=(Subject(Part.QUERIES, node.name),),
     )
 
 
@@ -511,6 +519,7 @@ def start_failed(context: DiagnosisContext, node: NodeEvidence, *, reasons: Coll
         evidence=tuple(evidence),
         remedies=remedy,
         certain=failure.certain,
+        breaks=(Subject(Part.RESTARTS, node.name),),
     )
 
 
@@ -674,6 +683,7 @@ def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             place=path,
             evidence=(Evidence(f"{path} is {state}", node.name, f"ls -ld {path}; df {path}"),),
             remedies=(remedy,),
+            is_dormant=node.view.running,
         )
 
 

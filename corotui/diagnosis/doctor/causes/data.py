@@ -76,10 +76,7 @@ def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -
     waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
     waiting.update(finding.node for finding in unread if finding.node)
     others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
-    errors = [finding for finding in added if finding.severity is Severity.ERROR]
-    warnings = [finding for finding in added if finding not in errors]
-    end = max((index for index, item in enumerate(others, 1) if item.severity is Severity.ERROR), default=0)
-    return [*others[:end], *errors, *warnings, *others[end:]]
+    return [*others, *added]
 
 
 def problems_in(context: DiagnosisContext) -> list[DataProblem]:

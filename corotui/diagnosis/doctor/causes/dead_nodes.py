@@ -49,10 +49,10 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
         return findings
     carrier = carriers[0]
     if objections := objections_to_declaring(context):
-        others = [finding for finding in findings if finding is not carrier]
-        return [replace(carrier, remedies=(_instead_of_declaring(objections),)), *others]
-    first = carrier.remedies[:1] if context.ring.quorate else (_power_on(context, dead),)
-    carrying = replace(carrier, remedies=(*first, remedy))
+        carrying = replace(carrier, remedies=(_instead_of_declaring(objections),))
+    else:
+        first = carrier.remedies[:1] if context.ring.quorate else (_power_on(context, dead),)
+        carrying = replace(carrier, remedies=(*first, remedy))
     if carrier not in findings:
         return [*findings, carrying]
     return [carrying if finding is carrier else finding for finding in findings]
@@ -125,7 +125,7 @@ def with_power_advice(context: DiagnosisContext, finding: Finding) -> Finding:
     """A node that has also left a running cluster needs more than a working sshd."""
     names = sorted(affected_nodes(finding).intersection(context.ring.unreachable))
     members = {name for node in context.nodes for name in node.view.members}
-    has_answered = any(node.view.login_failed for node in context.nodes if node.name in names)
+    has_answered = any(node.has_answered for node in context.nodes if node.name in names)
     if finding.code != NODE_UNREACHABLE or not names or not members or members.intersection(names) or has_answered:
         return finding
     if any(_liveness(context, name).state is LifeState.ALIVE for name in names):

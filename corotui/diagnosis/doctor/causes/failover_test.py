@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.injected_fault import InjectedFault, InjectedFaultKind
@@ -18,6 +19,12 @@ _EFFECTS = {
     InjectedFaultKind.DEVICE_TRAFFIC: "is dropping the traffic to the quorum device on {nodes}",
     InjectedFaultKind.STANDBY: "has put {nodes} in standby",
     InjectedFaultKind.KILLED: "has killed corosync on {nodes}",
+}
+_BROKEN = {
+    InjectedFaultKind.CLUSTER_TRAFFIC: (Part.PATH, Part.LINK_STABILITY, Part.QNETD),
+    InjectedFaultKind.DEVICE_TRAFFIC: (Part.QNETD,),
+    InjectedFaultKind.STANDBY: (Part.STANDBY,),
+    InjectedFaultKind.KILLED: (Part.COROSYNC,),
 }
 _WAIT = Remedy(
     "wait for the test",
@@ -32,6 +39,9 @@ def active_fault(context: DiagnosisContext, kind: InjectedFaultKind) -> Iterator
         return
     names = [node.name for node, _ in faults]
     effect = _EFFECTS[kind].format(nodes=format_list(names, most=MAX_LISTED))
+    broken = subjects_on(names, *_BROKEN[kind])
+    if kind is InjectedFaultKind.CLUSTER_TRAFFIC:
+        broken += (Subject(Part.AGREEMENT),)
     yield Finding(
         Severity.WARNING if kind is InjectedFaultKind.STANDBY else Severity.ERROR,
         FAILOVER_TEST,
@@ -40,6 +50,7 @@ def active_fault(context: DiagnosisContext, kind: InjectedFaultKind) -> Iterator
         why="`corotui failover-test` causes this fault on purpose. No setting needs to be changed.",
         evidence=tuple(_evidence(node.name, fault) for node, fault in faults),
         remedies=(_WAIT,),
+        breaks=broken,
     )
 
 

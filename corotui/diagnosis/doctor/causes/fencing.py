@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.pacemaker.failures import failure_reason
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, failure_obstacle
@@ -165,6 +166,7 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         what=f"{node} cannot be fenced because {reason}.",
         why=f"{why} This affects {format_list(waiting, most=8)}." if waiting else why,
         remedies=(repair, *finding.remedies),
+        about=(Subject(Part.RECOVERY, node),),
     )
 
 

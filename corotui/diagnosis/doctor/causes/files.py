@@ -10,6 +10,7 @@ from corotui.cluster.finding import CopyAuthkey, Evidence, Finding, Remedy, Roll
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import redact_option
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.conf.semantic_diff import SettingChange
 from corotui.diagnosis.doctor import remedies
@@ -94,6 +95,7 @@ def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             place=CONF_PATH,
             evidence=(Evidence(f"{CONF_PATH} is missing", node.name, "stat"),),
             remedies=fixes,
+            is_dormant=node.view.running,
         )
 
 
@@ -197,6 +199,8 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
         why=why,
         evidence=tuple(list_changes(name, splitting or changes)),
         remedies=fixes,
+        breaks=(Subject(Part.QDEVICE, name),) if splitting else (),
+        is_dormant=not splitting,
     )
 
 
@@ -255,6 +259,7 @@ def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingC
             *(Evidence("the file matches the cluster directory", name, "corosync.conf") for name in holders),
         ),
         remedies=_roll_out(context),
+        breaks=subjects_on(holders, Part.PATH) if prevents_joining else (),
     )
 
 
@@ -264,12 +269,12 @@ def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence
     newer = is_older(conf, context.reference_conf or b"", context.release)
     pull = f"`corotui pull --from {context.reference_nodes[0]}`"
     if newer:
-        what = "corosync.conf on the nodes is newer than the file in the cluster directory."
+        what = f"corosync.conf on {holders} is newer than the file in the cluster directory."
         why = "The file was changed on the nodes."
         manual = f"Run {pull}. Rolling out the older file would revert the changes made on the nodes."
         fixes: tuple[Remedy, ...] = (Remedy("import corosync.conf from the nodes", manual=manual),)
     else:
-        what = "corosync.conf on the nodes differs from the file in the cluster directory."
+        what = f"corosync.conf on {holders} differs from the file in the cluster directory."
         why = (
             "Either a change in the cluster directory has not been applied, or the file was changed on the nodes. "
             f"To keep changes made on the nodes, run {pull} first."
@@ -319,6 +324,7 @@ def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
                 *((Evidence(logged, node.name, "journal"),) if logged else ()),
             ),
             remedies=(Remedy("enable encryption on all nodes", manual=manual),),
+            breaks=(*subjects_on((node.name,), Part.CONF, Part.KEY), Subject(Part.RELEASE)),
         )
 
 
@@ -352,6 +358,7 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
                     Remedy(f"copy the authkey from {name} to {node.name}", node.name, action=CopyAuthkey(name))
                     for name in others[:1]
                 ),
+                is_dormant=running,
             )
 
 
@@ -399,6 +406,7 @@ def _authkey_differs(
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
+        is_dormant=inside,
     )
 
 
@@ -424,6 +432,7 @@ def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Itera
             Evidence(_compare(change, "in the file"), node.name, "corosync-cmapctl") for change in splitting or changes
         ),
         remedies=(_load_remedy(context, node, changes),),
+        is_dormant=not splitting,
     )
 
 
@@ -450,6 +459,7 @@ def conf_loaded_by_some(context: DiagnosisContext) -> Iterator[Finding]:
                     Evidence(_compare(change, "in the file"), names, "corosync-cmapctl") for change in changes
                 ),
                 remedies=(remedies.roll_out(context, behind[0], changes),),
+                breaks=subjects_on((other.name for other in behind), Part.LOADED_CONF),
             )
 
 

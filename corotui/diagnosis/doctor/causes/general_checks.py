@@ -8,19 +8,21 @@ from dataclasses import replace
 from corotui.cluster.finding import NAMES_ALIKE, OUTPUT_TOO_LARGE, SPLIT_BRAIN, TOOL_HUNG, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.conf.constants import BASE_PORT
 from corotui.conf.document import parse, ring_addresses
 from corotui.conf.effects import effective_ip_version
 from corotui.conf.host import parse_address
 from corotui.conf.summary import ring_ports
+from corotui.diagnosis.doctor.causes.placement import is_address_of_split, with_address_owner
 from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.remedies import start
-from corotui.diagnosis.doctor.traffic import describe_redundancy, has_lost, other_nodes
+from corotui.diagnosis.doctor.traffic import describe_redundancy, has_lost
 from corotui.setup.network.findings import findings as network_findings
 from corotui.setup.prerequisites import checks as prerequisites
 from corotui.setup.prerequisites.corosync import conf_diagnostics
-from corotui.stack.facts.model import NodeFacts
+from corotui.stack.facts.model import IpAddress, NodeFacts
 
 # Findings that the doctor checks itself with more evidence, or that are not faults in a running cluster.
 _EXCLUDED = frozenset(
@@ -36,12 +38,13 @@ _EXCLUDED = frozenset(
     }
 )
 _PORT = "port-in-use"
+_ADDRESS_TWICE = "address-twice"
 _BROKEN = "corosync-broken"
 _INTERFACES = ("interface-down", "no-carrier")
 _LOOPBACK = "name-on-loopback"
 _NAMES = ("name-wrong", _LOOPBACK)
 """Codes of findings about name resolution. corosync resolves names only when it starts."""
-_ON_LINKS = frozenset({"address-twice", _PORT, *_INTERFACES, *_NAMES})
+_ON_LINKS = frozenset({_ADDRESS_TWICE, _PORT, *_INTERFACES, *_NAMES})
 """Codes of findings about faults that can take a link down."""
 _VOTES = frozenset({"conf-expected-votes", "conf-two-node-nodes", "conf-two-node-tie-breaker"})
 _MTU_MISMATCH = "mtu-differs"  # corosync hangs during path MTU discovery (3.1.7 with knet 1.25)
@@ -49,6 +52,7 @@ _CORRECT = Remedy(
     "correct corosync.conf",
     manual="Remove the line from corosync.conf in the cluster directory, then run `corotui apply`.",
 )
+_NAME_UNUSED = "corosync.conf does not use this name, so only other programs are affected."
 _NO_IMPACT_YET = "This has no effect now, but may cause an outage at the next start or when another component fails."
 
 
@@ -78,9 +82,16 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
             if node is None or finding.place not in {name for name, _ in interfaces_of_links(context, node).values()}:
                 continue
             finding = replace(finding, severity=Severity.ERROR)
-        if finding.code == _LOOPBACK and finding.severity is not Severity.ERROR:
-            continue  # corosync.conf does not use this name
-        is_apart = node is not None and any(has_lost(node, peer) for peer in other_nodes(context, node.name))
+        if finding.code in _NAMES and finding.severity is not Severity.ERROR:  # corosync.conf does not use this name
+            if not _is_usual_name(context, finding):
+                yield replace(finding, why=_NAME_UNUSED, is_dormant=True)
+            continue
+        if finding.code == _ADDRESS_TWICE and parse_address(finding.place) not in _link_addresses(context):
+            yield replace(finding, severity=Severity.WARNING, is_dormant=True)  # but it may affect a service
+            continue
+        # The links to a node that is off or stopped are down whatever this node's settings are.
+        peers = [other.name for other in context.nodes if other is not node and other.processes]
+        is_apart = any(has_lost(node, peer) for peer in peers)
         has_impact = _affects_node(context, finding) or (is_apart and finding.code in _ON_LINKS)
         lacks_link = finding.code == _PORT or (node is not None and any(not link.connected for link in node.view.links))
         needs_start = finding.code == _BROKEN or (finding.code in _NAMES and (has_impact or lacks_link))
@@ -103,12 +114,30 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
             sees_majority = any(2 * len(node.view.members) > len(context.nodes) for node in context.nodes)
             is_split = any(other.code == SPLIT_BRAIN for other in context.ring.findings)
             has_impact = is_split or (not context.ring.quorate and sees_majority)
-            yield _with_severity(replace(finding, remedies=(_CORRECT,)), has_impact=has_impact)
+            broken = (Subject(Part.UNITY),) if is_split else ()
+            yield _with_severity(replace(finding, remedies=(_CORRECT,), breaks=broken), has_impact=has_impact)
+
+
+def _link_addresses(context: DiagnosisContext) -> set[IpAddress]:
+    return {ip for node in context.nodes for ips in context.own_ips(node.name).values() for ip in ips}
+
+
+def _is_usual_name(context: DiagnosisContext, finding: Finding) -> bool:
+    """True for Debian's 127.0.1.1, and for names that agree with corosync.conf, whose nodes have lost the address."""
+    if finding.code == _LOOPBACK:
+        return True
+    for name in finding.place.split():
+        assigned = {parse_address(text) for text in context.reference_addresses(name).values()}
+        if not assigned.issuperset(context.resolve(name, finding.node or "")):
+            return False
+    return True
 
 
 def link_findings(context: DiagnosisContext) -> Iterator[Finding]:
     """Return the findings of `corotui check` about faults that can take a link down."""
-    return (finding for finding in context.checked if finding.code in _ON_LINKS - {_PORT})
+    for finding in context.checked:
+        if finding.code in _ON_LINKS - {_PORT} and not is_address_of_split(context, finding):
+            yield with_address_owner(context, finding)
 
 
 def port_held(context: DiagnosisContext) -> Iterator[Finding]:
@@ -124,12 +153,13 @@ def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
 def mtu_hang(context: DiagnosisContext) -> Iterator[Finding]:
     """`mtu-differs`: an MTU mismatch has caused corosync to hang. A restarted corosync would hang again."""
     for finding in filter(_causes_hang, context.checked):
-        names = format_list([node.name for node in context.nodes if node.view.hung])
+        hung = [node.name for node in context.nodes if node.view.hung]
+        names = format_list(hung)
         why = (
             f"Large packets are lost in one direction, and corosync is hung on {names}. "
             "Set the same MTU on all nodes, then restart corosync."
         )
-        yield replace(finding, why=why)
+        yield replace(finding, why=why, breaks=subjects_on(hung, Part.COROSYNC))
 
 
 def _causes_hang(finding: Finding) -> bool:
@@ -171,9 +201,8 @@ def _without_literals(facts: NodeFacts) -> NodeFacts:
 def _with_severity(finding: Finding, *, has_impact: bool) -> Finding:
     if has_impact:
         return replace(finding, severity=Severity.ERROR)
-    if finding.code == "address-twice":  # it does not affect corosync, but it may affect a service
-        return replace(finding, severity=Severity.WARNING)
-    return replace(finding, severity=Severity.WARNING, why=f"{finding.why} {_NO_IMPACT_YET}".strip())
+    why = f"{finding.why} {_NO_IMPACT_YET}".strip()
+    return replace(finding, severity=Severity.WARNING, why=why, is_dormant=True)
 
 
 def _affects_node(context: DiagnosisContext, finding: Finding) -> bool:

@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.traffic import broken_links, link_severity
+from corotui.diagnosis.doctor.traffic import broken_links, hung_daemons, link_severity
 from corotui.patterns import regex
 from corotui.stack.facts.interface_stack import InterfaceStack, stack_of
 from corotui.stack.facts.model import Address, Interface, IpAddress
@@ -64,6 +65,8 @@ def netmask_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
                 *(Evidence(f"{peer} has {address.interface}", None, "ip addr") for peer, address in excluded.items()),
             ),
             remedies=(Remedy(f"correct the netmask of {interface} on {node.name}", node.name, manual=manual),),
+            about=(Subject(Part.ADDRESS, node.name),),
+            breaks=(Subject(Part.SUBNET, node.name), Subject(Part.LOAD, node.name), *hung_daemons(context)),
         )
 
 

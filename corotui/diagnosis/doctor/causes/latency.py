@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.traffic import STATS, are_disconnected
@@ -73,4 +74,5 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
                 for name, latency in slow[ends].items()
             ),
             remedies=(Remedy(f"relieve link {outage.link}", privileged=False, manual=manual),),
+            breaks=(Subject(Part.AGREEMENT),),
         )

@@ -10,6 +10,7 @@ from itertools import combinations, product
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -20,6 +21,7 @@ from corotui.diagnosis.doctor.traffic import (
     broken_links,
     describe_redundancy,
     describe_traffic,
+    hung_daemons,
     is_isolated,
     is_silent,
     link_numbers,
@@ -253,6 +255,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
                 *(Evidence(rule, node.name, "ip rule") for rule in node.network.rules[:3]),
             ),
             remedies=(Remedy(f"correct the route from {node.name} to {listed}", node.name, manual=manual),),
+            about=(Subject(Part.ROUTE, node.name),),
         )
 
 
@@ -317,6 +320,7 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
             why="Packets for the node are delivered to the other machine.",
             evidence=tuple(evidence),
             remedies=(Remedy(f"resolve the address conflict with {name}", manual=manual),),
+            breaks=(Subject(Part.AGREEMENT), Subject(Part.DELIVERY)),
         )
 
 
@@ -354,6 +358,7 @@ def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
                     Evidence(f"{dropped} packets dropped, {sent} sent", node.name, f"tc -s qdisc show dev {interface}"),
                 ),
                 remedies=(Remedy(f"stop limiting cluster traffic on {interface}", node.name, manual=manual),),
+                breaks=(Subject(Part.AGREEMENT, node.name), *hung_daemons(context)),
             )
 
 
@@ -458,6 +463,7 @@ def _firewall(context: DiagnosisContext, node: NodeEvidence, blocked: FirewallBl
         evidence=tuple(evidence),
         remedies=(blocked.remedy,) if blocked.remedy else (),
         certain=blocked.certain if replies_pass else is_confirmed or (drops and has_counted),
+        is_dormant=passes,
     )
 
 
@@ -466,11 +472,11 @@ def firewall_while_hung(context: DiagnosisContext) -> Iterator[Finding]:
 
     One pair that cannot communicate can hang all daemons in an endless membership change (3.1.7).
     """
-    if any(node.view.hung and not node.is_frozen for node in context.nodes):
+    if hung := hung_daemons(context):
         names = sorted(node.name for node in context.nodes if node.facts.taken_at)[:_MAX_NODES]
-        yield from _rule_findings(
-            context, [(link, *pair) for link in link_numbers(context) for pair in combinations(names, 2)]
-        )
+        links = [(link, *pair) for link in link_numbers(context) for pair in combinations(names, 2)]
+        for finding in _rule_findings(context, links):
+            yield replace(finding, breaks=hung)
 
 
 def firewall_rules(context: DiagnosisContext) -> Iterator[Finding]:

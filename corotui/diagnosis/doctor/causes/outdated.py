@@ -37,6 +37,7 @@ def key_not_loaded(context: DiagnosisContext) -> Iterator[Finding]:
             why="If the key has changed, the next node that restarts will use the new key and cannot rejoin.",
             evidence=tuple(map(key_times, running)),
             remedies=(load_key_remedy(context, running),),
+            is_dormant=True,
         )
 
 

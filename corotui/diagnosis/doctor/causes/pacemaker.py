@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Evidence, Finding, Severity
+from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes import fencing, health, placement, services
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
-from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED, blocked_shutdowns
+from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
 from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resources import RUNS_TWICE, STOPPED, UNCLEAN, pacemaker_findings, split_findings
+from corotui.monitor.resources import STOPPED, UNCLEAN, pacemaker_findings, split_findings
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
@@ -25,8 +26,6 @@ from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 _RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
 """The prefixes of the codes for which the CIB gives better findings than the status alone."""
-CODE_PREFIXES = (*_RESOURCE_CODES, UNCLEAN, STOPPED, NOT_JOINED, SHUTDOWN_BLOCKED)
-"""The prefixes of the finding codes for Pacemaker's own faults."""
 _SETTINGS = {
     ObstacleKind.STOP_ALL: "resources-off",
     ObstacleKind.MAINTENANCE: MAINTENANCE,
@@ -53,7 +52,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
         surplus = surplus_members(state, [node.conf for node in context.nodes if node.conf is not None])
         yield from split_findings(state, context.ring)
         yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate, surplus=surplus)
-        yield from placement.running_elsewhere(view)
+        yield from placement.running_elsewhere(context, view)
         yield from services.unchecked_findings(view)
         return
     yield from daemons
@@ -140,7 +139,7 @@ def _with_pending_recovery(outage: services.ServiceOutage, finding: Finding, oth
     if mode is None or outage.explanation.root.blocked:
         return finding
     why = f"Pacemaker does not recover the resource while the cluster is in maintenance mode. {finding.why}"
-    return replace(finding, why=why.strip(), remedies=mode.remedies)
+    return replace(finding, why=why.strip(), remedies=mode.remedies, about=(Subject(Part.RECOVERY),))
 
 
 def _is_daemon_fault(finding: Finding, nodes: set[str]) -> bool:
@@ -183,29 +182,3 @@ def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
         what=f"{format_list(dead, most=3)} {'is' if len(dead) == 1 else 'are'} not running, and Pacemaker has not "
         f"noticed because {finding.node or 'the whole cluster'} is in maintenance mode.",
     )
-
-
-def in_causal_order(context: DiagnosisContext, ranked: Sequence[Finding]) -> list[Finding]:
-    """Move Pacemaker's errors below those of an unhealthy corosync, even if the latter are only likely.
-
-    Failed fencing is an exception. It is a fault of its own, and the reason why a lost node takes services down. The
-    same is true of a failure in maintenance mode, in which daemons are often stopped on purpose.
-    """
-    view = pacemaker_view(context)
-    is_split = view is not None and any(resource.elsewhere for resource in view.state.resources)
-    unrecovered = []
-    if view is not None and view.state.maintenance:
-        unrecovered = [item.name for item in view.state.needed_resources if view.failures(item) and not item.is_serving]
-
-    def position(finding: Finding) -> int:
-        if finding.code in (SPLIT_BRAIN, SEPARATE_RINGS) or (is_split and finding.code == RUNS_TWICE):
-            return 0
-        if finding.code == UNCLEAN and view is not None and fencing.fencing_obstacle(view, finding.node or ""):
-            return 1
-        if finding.severity is not Severity.ERROR:
-            return 4
-        if finding.place in unrecovered:
-            return 1
-        return 3 if finding.code.startswith(CODE_PREFIXES) and not context.ring.healthy else 2
-
-    return sorted(ranked, key=position)

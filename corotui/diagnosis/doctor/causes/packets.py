@@ -9,6 +9,7 @@ from itertools import combinations, product
 
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.context import (
     DiagnosisContext,
     addresses_of,
@@ -228,6 +229,7 @@ def _describe_losses(
             evidence=tuple(describe_traffic(context, pairs)),
             remedies=(measure_loss(),),
             certain=lost.is_certain,
+            breaks=(Subject(Part.AGREEMENT),),
         )
 
 
@@ -294,6 +296,7 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
     codes = {finding.code for finding in context.found}
     if PACKET_LOSS in codes and codes.isdisjoint(_INTERFACES) and not any(map(_has_flapping_interface, context.nodes)):
         return
+    down_now = [finding.node for finding in context.found if finding.code in _INTERFACES]
     names = {str(number): name for name, number in context.node_ids.items()}
     failures: dict[LinkEnds, tuple[int, str]] = {}
     for node in context.nodes:
@@ -309,8 +312,10 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
                 failures[link, first, second] = max((times, node.name), failures.get((link, first, second), (0, "")))
     for outage in link_outages(failures, {node.view.ends(link) for node in context.nodes for link in node.view.links}):
         flaps = {ends: failures[ends] for ends in sorted(outage.pairs)}
+        names_at_ends = {name for ends in flaps for name in ends[1:]}
+        is_apart = any(are_disconnected(context, *ends[1:]) for ends in flaps)
         yield Finding(
-            Severity.WARNING,
+            Severity.ERROR if is_apart else Severity.WARNING,
             "link-flaps",
             f"Link {outage.link} {outage.ends} is flapping. It went down {max(flaps.values())[0]} times "
             "in the last minute.",
@@ -322,6 +327,7 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
                 for ends, (times, reporter) in flaps.items()
             ),
             remedies=(measure_loss(),),
+            breaks=subjects_on(names_at_ends.intersection(down_now), Part.INTERFACE),
         )
 
 

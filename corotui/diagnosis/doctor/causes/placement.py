@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
@@ -15,7 +16,9 @@ from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.traffic import is_divided
 from corotui.monitor.resource_findings import MISPLACED
+from corotui.monitor.resources import RUNS_TWICE, partition_stop
 from corotui.stack.logs.failure_logs import KERNEL_LOG
 from corotui.stack.logs.last_errors import message_of
 from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
@@ -34,13 +37,37 @@ def exclusive_directory(config: ResourceConfig) -> str:
     return config.parameters.get("directory", "").rstrip("/") if is_exclusive else ""
 
 
-def running_elsewhere(view: PacemakerView) -> Iterator[Finding]:
-    """`resource-twice`: a resource also runs on a node on which Pacemaker has not started it."""
+def _other_pacemakers(context: DiagnosisContext, view: PacemakerView) -> set[str]:
+    """Return the nodes whose own Pacemaker may have started what the queried one does not know of."""
+    if not is_divided(context):
+        return set()
+    nodes = [node for node in context.nodes if node.facts.pacemaker_running and node.name != view.state.asked]
+    return {pacemaker_name(node, view.state) for node in nodes}
+
+
+def _split_instances(context: DiagnosisContext, resource: Resource, signs: Mapping[str, Evidence]) -> Finding:
+    return Finding(
+        Severity.ERROR,
+        RUNS_TWICE,
+        f"{resource.name} runs on {format_list([*resource.nodes, *signs], most=4)}, while the cluster is split.",
+        place=resource.name,
+        why="The Pacemaker of each partition can start it, and would start it again after a manual stop.",
+        evidence=tuple(signs.values()),
+        remedies=(partition_stop([node.view for node in context.nodes if node.is_running]),),
+        about=(Subject(Part.UNITY),),
+    )
+
+
+def running_elsewhere(context: DiagnosisContext, view: PacemakerView) -> Iterator[Finding]:
+    """`resource-twice`: a resource also runs on a node on which this Pacemaker has not started it."""
+    others = _other_pacemakers(context, view)
     for resource in view.state.service_resources:
         if resource.is_clone or resource.transitions or not resource.nodes or view.state.in_transition:
             continue
         signs = {node: sign for node, host in view.hosts.items() if (sign := _sign(view, resource, node, host))}
-        if not signs:
+        if split := {node: sign for node, sign in signs.items() if node in others}:
+            yield _split_instances(context, resource, split)
+        if split or not signs:
             continue
         yield Finding(
             Severity.ERROR,
@@ -191,7 +218,9 @@ def is_address_of_split(context: DiagnosisContext, finding: Finding) -> bool:
     view = pacemaker_view(context)
     if view is None or finding.code != "address-twice":
         return False
-    split = [resource for resource in view.state.resources if resource.is_split]
+    holders = [node for node in context.nodes if any(item.node == node.name for item in finding.evidence)]
+    is_divided_now = is_divided(context) and all(node.facts.pacemaker_running for node in holders)
+    split = [resource for resource in view.state.resources if resource.is_split or is_divided_now]
     return any(view.config(resource).parameters.get("ip") == finding.place for resource in split)
 
 
@@ -214,5 +243,6 @@ def with_address_owner(context: DiagnosisContext, finding: Finding) -> Finding:
             f"outside Pacemaker, which runs it on {format_list(resource.nodes, most=4)}.",
             why="The nodes answer for the same address, so clients can reach the wrong node.",
             remedies=tuple(Remedy(f"remove {finding.place} from {node}", node, manual=manual) for node in others),
+            about=(Subject(Part.RESOURCE),),
         )
     return finding

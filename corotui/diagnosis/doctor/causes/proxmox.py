@@ -9,6 +9,7 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import parse_int
 from corotui.conf.document import parse, ring_addresses
 from corotui.conf.host import parse_address
@@ -106,6 +107,7 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         why=pmxcfs.describe_local_edit(edited),
         evidence=(*evidence, *exits.values(), *list_changes(names[0], changes)),
         remedies=_end_local_edit(context, edited, list(exits)),
+        breaks=subjects_on((*names, *exits), Part.CONF, Part.LOADED_CONF),
     )
 
 
@@ -129,6 +131,7 @@ def _exits_without_edit(context: DiagnosisContext, exits: Mapping[str, Evidence]
             why=why,
             evidence=(exits[node.name],),
             remedies=(remedy,),
+            breaks=(Subject(Part.CONF, node.name),),
         )
 
 
@@ -215,7 +218,8 @@ def _name_finding(
         remedy = _followed_by(remedy, restart)
     if not is_stopped:
         what = f"On {node.name}, the node's own name {outcome}."
-        return Finding(Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), remedies=(remedy,))
+        finding = Finding(Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), is_dormant=True)
+        return replace(finding, remedies=(remedy,))
     if logged := last_line(node.stack_log, "pve-name-unresolved"):
         evidence.insert(0, Evidence(logged, node.name, "journal"))
     return Finding(
@@ -226,6 +230,7 @@ def _name_finding(
         why=f"/etc/pve is unavailable on {node.name} until /etc/hosts maps {name} to the node's management address.",
         evidence=tuple(evidence),
         remedies=(remedy,),
+        breaks=(Subject(Part.NAMES, node.name),),
     )
 
 
@@ -264,6 +269,7 @@ def shared_address(context: DiagnosisContext) -> Iterator[Finding]:
             why=_WRONG_ADDRESS,
             evidence=(Evidence(f"{name} has the address {address}", witness.name, "/etc/pve/.members"),),
             remedies=(Remedy(f"correct /etc/hosts on {name}", name, privileged=False, manual=manual),),
+            about=(Subject(Part.PMXCFS, name),),
         )
 
 
@@ -279,7 +285,8 @@ def daemon_faults(context: DiagnosisContext) -> Iterator[Finding]:
             # This replaces the general finding and its advice to install a key. The code determines the exit status.
             what = f"The login on {node.name} failed, probably because root's SSH keys are missing with /etc/pve."
             evidence = (Evidence(node.error, node.name, "ssh"),)
-            yield Finding(Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence)
+            about = (Subject(Part.ACCESS, node.name),)
+            yield Finding(Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence, about=about)
 
 
 def _restart(context: DiagnosisContext, node: NodeEvidence, verb: str) -> Remedy:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import joined
+from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -83,6 +84,8 @@ def name_clash(context: DiagnosisContext) -> Iterator[Finding]:
         evidence=(*(_describe_client(address, client) for client in strangers[:4]), *rejections[:2]),
         remedies=(Remedy("give the clusters different names", privileged=False, manual=manual),),
         certain=is_certain,
+        # While qnetd withholds its decision, a new membership cannot form.
+        breaks=(Subject(Part.DEVICE_VOTE), Subject(Part.MEMBERSHIP)),
     )
     yield replace(finding, evidence=(*_not_examined(host), *finding.evidence))
 

@@ -25,6 +25,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes.daemon import unit_changes
 from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.causes.qnetd import with_host_state
@@ -236,7 +237,8 @@ def _lines_about_pauses(lines: Sequence[str]) -> list[str]:
 def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`scheduling-pause`: corosync was paused between two samples, which explains unanswered pings."""
     if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
-        yield from scheduling_pause(context, node)
+        for finding in scheduling_pause(context, node):
+            yield replace(finding, breaks=(Subject(Part.DELIVERY, node.name), Subject(Part.AGREEMENT)))
 
 
 def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
@@ -282,6 +284,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
             evidence=tuple(evidence),
             remedies=(Remedy(f"investigate the failure at {last}", manual=manual),),
+            breaks=(Subject(Part.RESTARTS, name),),
         )
 
 

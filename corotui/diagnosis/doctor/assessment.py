@@ -1,0 +1,231 @@
+"""Decides which findings are problems, which follow from them, and which are only risks. Pure.
+
+The method is that of `svcs -x` on illumos, which follows unmet dependencies to their roots and reports only those.
+
+1. Each finding is about a subject: a part of the cluster on some nodes. `parts.py` has the part for each code. A check
+   that knows more sets `Finding.about`, and may name further subjects in `Finding.breaks`.
+2. `_DEPENDENTS` says which parts fail with each part, on the same node.
+3. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A finding
+   that its check has marked as a risk breaks nothing, and a warning has not cost any node its membership.
+4. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
+   a risk.
+5. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
+   must know of it or act on it: a split, the loss of quorum, a fencing and an incident.
+6. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
+
+No check hides or sorts another check's findings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import cache
+
+from corotui.cluster.finding import CauseLink, Finding, Severity
+from corotui.cluster.subject import Part, Role, subjects_on
+from corotui.diagnosis.doctor.context import affected_nodes
+from corotui.diagnosis.doctor.parts import part_of
+
+_DEPENDENTS: dict[Part, tuple[Part, ...]] = {
+    Part.NODE: tuple(part for part in Part if part not in (Part.NODE, Part.RESOURCE, Part.UNITY)),
+    Part.MACHINE: (Part.LINK,),
+    Part.CPU_QUOTA: (Part.SCHEDULING, Part.LOAD, Part.LATENCY),
+    Part.LOAD: (Part.QUERIES,),
+    Part.DISK: (Part.DIRECTORIES,),
+    Part.DIRECTORIES: (Part.LINK,),
+    Part.PROGRAM: (Part.RESTARTS,),
+    Part.SOCKET: (Part.RESTARTS,),
+    Part.RESTARTS: (Part.COROSYNC,),
+    Part.COROSYNC: (Part.LINK,),
+    Part.RELEASE: (Part.PATH,),
+    Part.CONF: (Part.PATH,),
+    Part.LOADED_CONF: (Part.PATH,),
+    Part.KEY: (Part.PATH,),
+    Part.NAMES: (Part.ROUTE,),
+    Part.PORT: (Part.INTERFACE,),
+    Part.INTERFACE: (Part.SUBNET, Part.ROUTE),
+    Part.ADDRESS: (Part.SUBNET, Part.ROUTE),
+    Part.SUBNET: (Part.PATH,),
+    Part.ROUTE: (Part.PATH,),
+    Part.FILTER: (Part.PATH,),
+    Part.QUEUE: (Part.PATH, Part.LINK_STABILITY),
+    Part.LATENCY: (Part.LINK_STABILITY, Part.PACKET_SIZE),
+    Part.PACKET_SIZE: (Part.RETRANSMITS,),
+    Part.LINK_STABILITY: (Part.DELIVERY,),
+    Part.PATH: (Part.DELIVERY,),
+    Part.DELIVERY: (Part.LINK, Part.RETRANSMITS, Part.UNITY),
+    Part.LINK: (Part.MEMBERSHIP,),
+    Part.MEMBERSHIP: (Part.AGREEMENT, Part.QUORUM, Part.FENCING),
+    Part.VOTES: (Part.QUORUM,),
+    Part.QNETD: (Part.DEVICE_VOTE,),
+    Part.QDEVICE: (Part.DEVICE_VOTE,),
+    Part.DEVICE_VOTE: (Part.QUORUM,),
+}
+_BEYOND_A_WARNING = frozenset({Part.MEMBERSHIP, Part.UNITY, Part.QUORUM})
+_PATHS = frozenset(
+    {Part.PATH, Part.DELIVERY, Part.LATENCY, Part.PACKET_SIZE, Part.RETRANSMITS, Part.LINK_STABILITY, Part.LINK}
+)
+_SHARED = _PATHS | {Part.SUBNET, Part.AGREEMENT}
+"""The parts that several nodes have in common, so that a fault on one of them is enough."""
+_CLUSTER_WIDE = frozenset({Part.UNITY, Part.QUORUM})
+_SINGLE = frozenset({Part.PROGRAM, Part.DIRECTORIES, Part.CONF, Part.KEY, Part.COROSYNC, Part.MACHINE})
+"""A node has only one of each, so two findings about it are two descriptions of one fault."""
+_OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, Part.RESOURCE})
+_SYMPTOMS = frozenset(
+    {
+        *_PATHS,
+        *_CLUSTER_WIDE,
+        *_OF_PACEMAKER,
+        *(Part.MACHINE, Part.ACCESS, Part.LOAD, Part.SCHEDULING, Part.RESTARTS, Part.COROSYNC),
+        *(Part.MEMBERSHIP, Part.AGREEMENT, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE, Part.PMXCFS),
+        *(Part.RECOVERY, Part.DATA, Part.OPERATION),
+    }
+)
+"""The parts whose failure is itself something that does not work. The other parts are only settings."""
+_STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING})
+_ROLE_ORDER = (Role.PROBLEM, Role.EFFECT, Role.RISK, Role.PAST)
+
+
+def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings with their roles and causes, most important first.
+
+    Among equals, the earlier finding wins. More findings may be added to the result, which is then assessed again.
+    """
+    ranked = sorted((_with_subjects(finding) for finding in findings), key=_position)
+    roots = _find_roots(ranked)
+    explained: dict[int, list[Finding]] = {}
+    for index, root_index in enumerate(roots):
+        if root_index != index:
+            explained.setdefault(root_index, []).append(ranked[index])
+    assessed = []
+    for index, finding in enumerate(ranked):
+        root = ranked[roots[index]]
+        if root is finding:
+            assessed.append(_as_root(finding, explained.get(index, ())))
+        elif finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
+            assessed.append(replace(finding, role=Role.EFFECT, cause=CauseLink(root.code, root.node, root.place)))
+    return sorted(assessed, key=_position)
+
+
+def explains(cause: Finding, effect: Finding) -> bool:
+    """True if the subject of `effect` is among those that `cause` breaks."""
+    return _breaks_subject(_broken_by(_with_subjects(cause)), _with_subjects(effect))
+
+
+def _with_subjects(finding: Finding) -> Finding:
+    if finding.about:
+        return finding
+    part = part_of(finding.code)
+    nodes = () if part in _CLUSTER_WIDE else sorted(affected_nodes(finding))
+    return replace(finding, about=subjects_on(nodes or ("",), part))
+
+
+def _part(finding: Finding) -> Part:
+    return finding.about[0].part
+
+
+def _find_roots(findings: Sequence[Finding]) -> list[int]:
+    """Return, for each finding, the index of its first cause, or its own."""
+    broken = [_broken_by(finding) for finding in findings]
+    candidates: dict[Part, list[int]] = {}
+    for index, parts in enumerate(broken):
+        for part in parts:
+            candidates.setdefault(part, []).append(index)
+    causes: dict[int, int] = {}
+
+    def root_of(index: int) -> int:
+        while index in causes:
+            index = causes[index]
+        return index
+
+    # The later of two findings that explain each other is linked first, so that the earlier one remains.
+    for index in reversed(range(len(findings))):
+        for candidate in candidates.get(_part(findings[index]), ()):
+            if _breaks_subject(broken[candidate], findings[index]) and root_of(candidate) != index:
+                causes[index] = candidate
+                break
+    return [root_of(index) for index in range(len(findings))]
+
+
+def _broken_by(finding: Finding) -> dict[Part, set[str]]:
+    """Return the nodes on which a finding breaks each part. "" stands for all nodes."""
+    subjects = list(finding.breaks)
+    origins = list(finding.breaks)
+    is_active = finding.severity in (Severity.ERROR, Severity.WARNING) and not (finding.is_dormant or finding.is_past)
+    if is_active:
+        subjects += [subject for subject in finding.about if subject.part in _SINGLE]
+        origins += finding.about
+    for origin in origins:
+        dependents = _all_dependents(origin.part, is_error=finding.severity is Severity.ERROR)
+        subjects += subjects_on((origin.node,), *dependents)
+    broken: dict[Part, set[str]] = {}
+    for subject in subjects:
+        broken.setdefault(subject.part, set()).add(subject.node)
+    return broken
+
+
+@cache
+def _all_dependents(part: Part, *, is_error: bool) -> frozenset[Part]:
+    found: set[Part] = set()
+    for dependent in _DEPENDENTS.get(part, ()):
+        if is_error or dependent not in _BEYOND_A_WARNING:
+            found.add(dependent)
+            found.update(_all_dependents(dependent, is_error=is_error))
+    return frozenset(found)
+
+
+def _breaks_subject(broken: dict[Part, set[str]], finding: Finding) -> bool:
+    part = _part(finding)
+    nodes = broken.get(part)
+    if not nodes:
+        return False
+    wanted = {subject.node for subject in finding.about}
+    if "" in nodes or part in _CLUSTER_WIDE:
+        return True
+    if part in _SHARED:
+        return "" in wanted or not nodes.isdisjoint(wanted)
+    return wanted <= nodes
+
+
+def _as_root(finding: Finding, explained: Sequence[Finding]) -> Finding:
+    """Return a finding that nothing explains, with its role. It is as severe as the worst that it explains."""
+    if finding.is_past:
+        return replace(finding, role=Role.PAST, cause=None)
+    severity = finding.severity
+    if any(other.severity is Severity.ERROR for other in explained):
+        severity = Severity.ERROR
+    has_symptom = any(map(_is_symptom, (finding, *explained)))
+    is_problem = severity is Severity.ERROR or has_symptom or finding.role is Role.PROBLEM
+    return replace(finding, severity=severity, role=Role.PROBLEM if is_problem else Role.RISK, cause=None)
+
+
+def _is_symptom(finding: Finding) -> bool:
+    is_current = not (finding.is_dormant or finding.is_past)
+    return is_current and finding.severity in (Severity.ERROR, Severity.WARNING) and _part(finding) in _SYMPTOMS
+
+
+def _position(finding: Finding) -> tuple[object, ...]:
+    """Return the sort key of a finding. False sorts before True."""
+    part = _part(finding)
+    is_certain = finding.certain or part is Part.PATH  # the loss is proven, although its location is not
+    return (
+        part is not Part.UNITY or finding.is_past,
+        finding.severity.rank,
+        _ROLE_ORDER.index(finding.role or Role.PROBLEM),
+        _layer(part),
+        not is_certain,
+    )
+
+
+def _layer(part: Part) -> int:
+    # A failed fencing is a fault of its own, and the reason why a lost node takes services down.
+    if part in (Part.RECOVERY, Part.DIRECTORY):
+        return 0
+    if part in _OF_PACEMAKER:
+        return 2
+    if part is Part.DATA:
+        return 3
+    if part is Part.ACCESS:  # the node works, so any other error is a likelier cause
+        return 4
+    return 1

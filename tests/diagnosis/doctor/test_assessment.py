@@ -1,0 +1,161 @@
+"""The links between findings, their roles and their order."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+import corotui
+from corotui.cluster.finding import Finding, Remedy, Severity, with_effects_folded
+from corotui.cluster.subject import Part, Role, Subject
+from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.next_step import guide
+from corotui.diagnosis.doctor.parts import _PARTS
+from corotui.errors import HostKeyError, NodeUnreachableError
+from corotui.monitor.health import cluster_health
+from corotui.ssh.fanout import Shells
+from tests.support.recorded_evidence import CLUSTER, conf_of, cut_off, findings, no_sleep, remove_from_ring
+
+
+def error(code: str, node: str | None = None, **fields: object) -> Finding:
+    return Finding(Severity.ERROR, code, f"{code} on {node}", node, **fields)
+
+
+def warning(code: str, node: str | None = None, **fields: object) -> Finding:
+    return replace(error(code, node, **fields), severity=Severity.WARNING)
+
+
+def outline(*found: Finding) -> list[tuple[str, str]]:
+    """Return each code with its role, or with the code of its cause."""
+    return [(item.code, item.cause.code if item.cause else item.role) for item in assess_findings(found)]
+
+
+def test_symptoms_on_the_same_node_are_left_out_at_any_distance() -> None:
+    found = warning("link-down", "b"), error("route-missing", "b"), error("port-down", "b"), error("unknown", "b")
+    assert outline(*found) == [("port-down", "problem")]
+
+
+def test_fault_of_one_node_does_not_explain_that_of_another() -> None:
+    assert outline(error("host-firewall", "a"), error("unknown", "b")) == [
+        ("host-firewall", "problem"),
+        ("unknown", "problem"),
+    ]
+
+
+def test_two_obstacles_of_one_start_stay_two_problems() -> None:
+    assert len(outline(error("corosync-masked", "a"), error("authkey-missing", "a"), error("conf-refused", "a"))) == 3
+
+
+def test_warning_is_a_problem_only_while_it_explains_a_symptom() -> None:
+    interface = warning("interface-down", "a")
+    assert outline(interface) == [("interface-down", "risk")]
+    assert outline(interface, warning("link-down", "a")) == [("interface-down", "problem")]
+
+
+def test_one_failed_link_does_not_explain_a_lost_membership() -> None:
+    assert outline(warning("interface-down", "a"), error("settling", "a")) == [
+        ("settling", "problem"),
+        ("interface-down", "risk"),
+    ]
+
+
+def test_dormant_finding_explains_nothing_and_follows_the_problems() -> None:
+    found = warning("authkey-differs", "a", is_dormant=True), warning("link-down", "a")
+    assert outline(*found) == [("link-down", "problem"), ("authkey-differs", "risk")]
+
+
+def test_cause_is_as_severe_as_what_it_explains() -> None:
+    queue = warning("queue-drops", "a", breaks=(Subject(Part.COROSYNC, "a"),))
+    (found,) = assess_findings([queue, error("daemon-hung", "a")])
+    assert (found.code, found.severity) == ("queue-drops", Severity.ERROR)
+
+
+def test_split_stays_first_but_belongs_to_its_cause() -> None:
+    assert outline(error("host-firewall", "a"), error("split-brain")) == [
+        ("split-brain", "host-firewall"),
+        ("host-firewall", "problem"),
+    ]
+
+
+def test_stopped_daemon_explains_the_loss_of_quorum_but_no_split() -> None:
+    assert outline(error("majority-lost"), error("split-brain"), error("daemon-stopped", "a")) == [
+        ("split-brain", "problem"),
+        ("daemon-stopped", "problem"),
+        ("majority-lost", "daemon-stopped"),
+    ]
+
+
+def test_failed_fencing_is_a_problem_of_its_own() -> None:
+    waiting = error("node-unclean", "a")
+    failed = replace(waiting, about=(Subject(Part.RECOVERY, "a"),))
+    firewall = error("host-firewall", "a")
+    assert outline(firewall, waiting) == [("host-firewall", "problem"), ("node-unclean", "host-firewall")]
+    assert outline(firewall, failed) == [("node-unclean", "problem"), ("host-firewall", "problem")]
+
+
+def test_effect_is_folded_into_its_cause_unless_the_operator_must_act_on_it() -> None:
+    split = error("split-brain", remedies=(Remedy("stop one partition"),))
+    quorum = error("majority-lost")
+    assessed = assess_findings([split, quorum, error("host-firewall", "a")])
+    assert [(item.code, item.effects) for item in with_effects_folded(assessed, None)] == [
+        ("split-brain", ()),
+        ("host-firewall", (quorum.what,)),
+    ]
+    assert len(with_effects_folded(assessed, quorum)) == 3
+
+
+ANY_FINDING = st.builds(
+    lambda make, code, node, is_dormant: make(code, node, is_dormant=is_dormant and make is warning),
+    st.sampled_from([error, warning]),
+    st.sampled_from(sorted(_PARTS)),
+    st.sampled_from(["a", "b", None]),
+    st.booleans(),
+)
+
+
+@given(st.lists(ANY_FINDING, max_size=8, unique_by=lambda finding: (finding.code, finding.node)))
+def test_no_error_is_lost_and_each_effect_has_a_listed_problem(found: list[Finding]) -> None:
+    assessed = assess_findings(found)
+    has_error = any(item.severity is Severity.ERROR for item in found)
+    assert any(item.severity is Severity.ERROR for item in assessed) == has_error
+    problems = [(item.code, item.node) for item in assessed if item.role is Role.PROBLEM]
+    assert all((item.cause.code, item.cause.node) in problems for item in assessed if item.cause)
+    assert set(assess_findings(assessed)) == set(assessed)
+
+
+def test_each_code_with_a_part_is_in_the_manual() -> None:
+    manual = (Path(corotui.__file__).parent / "guide" / "codes.md").read_text()
+    listed = set(re.findall(r"`([a-z-]+)`", manual))
+    assert set(_PARTS) <= listed | {f"conf-{code}" for code in listed}
+
+
+async def test_name_that_corosync_does_not_use_is_only_a_risk_while_a_node_is_down(nodes) -> None:
+    nodes["node1"].change("facts", "names", "2 10.77.3.2 ", "2 192.0.2.7 ")
+    remove_from_ring(nodes)
+    nodes["node3"].error = NodeUnreachableError("no route to host", node="node3", stage="connect")
+    lost, name = await findings(nodes)
+    assert (lost.code, name.code, name.role) == ("node-unreachable", "name-wrong", Role.RISK)
+    assert not name.remedies[0].starts_daemon
+
+
+@pytest.mark.parametrize(("role", "is_offered"), [(Role.PROBLEM, False), (Role.PAST, True)])
+async def test_risk_is_not_the_next_step_while_there_is_a_problem(nodes, role: Role, is_offered: bool) -> None:
+    context = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)).context
+    risk = warning("authkey-readable", "node1", remedies=(Remedy("fix", "node1", ("true",)),), role=Role.RISK)
+    step = guide(context, [warning("link-flaps", role=role), risk], cluster_health(context.ring))
+    assert (step.finding is not None) == is_offered
+
+
+async def test_node_that_presents_another_host_key_is_not_advised_to_power_on_and_comes_last(nodes) -> None:
+    cut_off(nodes)
+    nodes["node3"].error = HostKeyError("the key has changed", node="node3", fingerprint="a", known_fingerprints="b")
+    nodes["node2"].stopped()
+    stopped, access, *_ = await findings(nodes)
+    assert (stopped.code, access.code) == ("daemon-stopped", "node-unreachable")
+    assert len(access.remedies) == 1
