@@ -29,6 +29,8 @@ class Part(Enum):
     """The executable, its libraries and its service."""
     RELEASE = auto()
     DIRECTORIES = auto()
+    WRITABILITY = auto()
+    """corosync could write to its directories."""
     SOCKET = auto()
     CONF = auto()
     LOADED_CONF = auto()

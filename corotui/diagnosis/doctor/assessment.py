@@ -27,13 +27,14 @@ from corotui.cluster.subject import Part, Role, subjects_on
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.diagnosis.doctor.parts import part_of
 
+_OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, Part.RESOURCE, Part.DATA, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
-    Part.NODE: tuple(part for part in Part if part not in (Part.NODE, Part.RESOURCE, Part.UNITY)),
+    Part.NODE: tuple(part for part in Part if part is not Part.NODE and part not in _OUTLAST_A_BOOT),
     Part.MACHINE: (Part.LINK,),
     Part.CPU_QUOTA: (Part.SCHEDULING, Part.LOAD, Part.LATENCY),
     Part.LOAD: (Part.QUERIES,),
     Part.DISK: (Part.DIRECTORIES,),
-    Part.DIRECTORIES: (Part.LINK,),
+    Part.DIRECTORIES: (Part.WRITABILITY, Part.LINK),
     Part.PROGRAM: (Part.RESTARTS,),
     Part.SOCKET: (Part.RESTARTS,),
     Part.RESTARTS: (Part.COROSYNC,),
@@ -69,7 +70,7 @@ _PATHS = frozenset(
 _SHARED = _PATHS | {Part.SUBNET, Part.AGREEMENT}
 """The parts that several nodes have in common, so that a fault on one of them is enough."""
 _CLUSTER_WIDE = frozenset({Part.UNITY, Part.QUORUM})
-_SINGLE = frozenset({Part.PROGRAM, Part.DIRECTORIES, Part.CONF, Part.KEY, Part.COROSYNC, Part.MACHINE})
+_SINGLE = frozenset({Part.PROGRAM, Part.CONF, Part.KEY, Part.COROSYNC, Part.MACHINE})
 """A node has only one of each, so two findings about it are two descriptions of one fault."""
 _OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, Part.RESOURCE})
 _SYMPTOMS = frozenset(
@@ -99,12 +100,16 @@ def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
         if root_index != index:
             explained.setdefault(root_index, []).append(ranked[index])
     assessed = []
+    has_new_error = False
     for index, finding in enumerate(ranked):
         root = ranked[roots[index]]
         if root is finding:
             assessed.append(_as_root(finding, explained.get(index, ())))
+            has_new_error |= assessed[-1].severity is not finding.severity
         elif finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
             assessed.append(replace(finding, role=Role.EFFECT, cause=CauseLink(root.code, root.node, root.place)))
+    if has_new_error:  # a warning that has become an error can explain more
+        return assess_findings(assessed)
     return sorted(assessed, key=_position)
 
 

@@ -39,4 +39,4 @@ def assess(case: Case) -> tuple[Finding, ...]:
         findings = with_changes(case.context, findings, case.changes)
         findings = with_fencing_loops(case.context, findings, case.incidents, case.now)
     findings = with_incidents(findings, case.incidents, case.now)
-    return with_unfinished_findings(assess_findings(findings), case.unfinished)
+    return tuple(assess_findings(with_unfinished_findings(findings, case.unfinished)))

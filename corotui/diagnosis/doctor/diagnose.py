@@ -107,7 +107,6 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     _per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable),
     _per_node(_start_failure(start_reasons.LIBRARY), lambda node: node.reachable),
     _per_node(_start_failure(start_reasons.STATE), lambda node: node.reachable),
-    _per_node(daemon.directory_unusable, lambda node: node.facts.root),
     # Faults in the kernel's network state.
     _per_node(host_network.netmask_wrong, lambda node: bool(node.processes)),
     _per_node(host_network.port_down, lambda node: bool(node.processes)),
@@ -157,6 +156,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     files.conf_not_applied,
     files.conf_loaded_by_some,
     _per_node(files.running_conf_differs, lambda node: node.is_running),
+    _per_node(daemon.directory_unusable, lambda node: node.facts.root),
     _per_node(daemon.stopped, lambda node: node.is_down),
     # What the running daemons have loaded, and the packets that they discard.
     _per_node(outdated.address_not_loaded, lambda node: node.is_running),

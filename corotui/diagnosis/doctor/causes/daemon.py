@@ -683,6 +683,7 @@ def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             place=path,
             evidence=(Evidence(f"{path} is {state}", node.name, f"ls -ld {path}; df {path}"),),
             remedies=(remedy,),
+            breaks=(Subject(Part.WRITABILITY, node.name),) if state == "read-only" else (),
             is_dormant=node.view.running,
         )
 
