@@ -220,6 +220,7 @@ def _position(finding: Finding) -> tuple[object, ...]:
         _ROLE_ORDER.index(finding.role or Role.PROBLEM),
         _layer(part),
         not is_certain,
+        part is Part.OTHER,
     )
 
 

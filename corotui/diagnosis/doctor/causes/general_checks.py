@@ -201,6 +201,8 @@ def _without_literals(facts: NodeFacts) -> NodeFacts:
 def _with_severity(finding: Finding, *, has_impact: bool) -> Finding:
     if has_impact:
         return replace(finding, severity=Severity.ERROR)
+    if finding.code == _ADDRESS_TWICE:  # packets already go astray, although the membership may last
+        return replace(finding, severity=Severity.WARNING)
     why = f"{finding.why} {_NO_IMPACT_YET}".strip()
     return replace(finding, severity=Severity.WARNING, why=why, is_dormant=True)
 
