@@ -131,7 +131,9 @@ def _onset_finding(incident: Incident) -> Finding:
     witnesses = sorted({entry.event.node for entry in incident.timeline})
     if part is Part.DELIVERY and len(witnesses) == 2:  # the logs of two nodes cannot show which end has failed
         nodes = tuple(witnesses)
-    return replace(incident_finding(incident), about=subjects_on(nodes or ("",), part))
+    # The problem that explains the incident outranks the cause that the logs suggest.
+    what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
+    return replace(incident_finding(incident), what=what, why="", about=subjects_on(nodes or ("",), part))
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:

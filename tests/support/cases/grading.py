@@ -91,6 +91,7 @@ def false_claims_without(case: RecordedCase, index: int) -> list[str]:
     claims = []
     for finding in case.replay("doctor", "--json", conversation=conversation.without(index)).document["findings"]:
         is_claim = finding["certain"] and finding["severity"] != "info" and finding["code"] not in _ABOUT_THE_PAST
+        is_claim &= finding["code"] not in ("tool-hung", "pacemaker-unknown")  # these report the lost reply itself
         is_true = (finding["code"], finding["node"]) in known or _is_observed(finding, case.before)
         if is_claim and not is_true and not any(_names(finding, item) for item in case.injections):
             claims.append(f"[{finding['code']}] {finding['what']}")
