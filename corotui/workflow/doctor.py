@@ -146,7 +146,7 @@ class Doctor(Operations):
             findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
         known = [node.view.changes for node in found.nodes]
         findings = (*findings, *damage_findings(known), *missed_change_findings(self.directory))
-        return Case(findings, found.context, time.time(), find_unfinished(self.directory, known))
+        return Case(findings, found.context, time.time(), tuple(find_unfinished(self.directory, known)))
 
     def _show_with_logs(self, found: Examination) -> None:
         """Store the findings with what the logs add to them, and without the fixes that have failed."""

@@ -156,7 +156,7 @@ def _find_roots(findings: Sequence[Finding]) -> list[int]:
 def _broken_by(finding: Finding) -> dict[Part, set[str]]:
     """Return the nodes on which a finding breaks each part. "" stands for all nodes."""
     subjects = list(finding.breaks)
-    origins = list(finding.breaks)
+    origins = [] if finding.is_past else list(finding.breaks)
     is_active = finding.severity in (Severity.ERROR, Severity.WARNING) and not (finding.is_dormant or finding.is_past)
     if is_active:
         subjects += [subject for subject in finding.about if subject.part in _SINGLE]

@@ -25,7 +25,8 @@ class Case:
     context: DiagnosisContext | None
     """None while some nodes have not responded."""
     now: float
-    unfinished: Sequence[UnfinishedChange] = ()
+    unfinished: tuple[UnfinishedChange, ...] | None = None
+    """None if they are unknown, as in a report."""
     incidents: Sequence[Incident] = ()
     changes: Sequence[LoggedChange] = ()
 
@@ -34,9 +35,9 @@ def assess(case: Case) -> tuple[Finding, ...]:
     """Return the findings with what the logs and the records of changes add, each with its role and its cause."""
     findings = case.findings
     if case.context is not None:
-        if not case.unfinished:
+        if case.unfinished == ():  # the constraint of an unfinished move is not left over
             findings = (*findings, *leftover_moves(case.context))
         findings = with_changes(case.context, findings, case.changes)
         findings = with_fencing_loops(case.context, findings, case.incidents, case.now)
     findings = with_incidents(findings, case.incidents, case.now)
-    return tuple(assess_findings(with_unfinished_findings(findings, case.unfinished)))
+    return tuple(assess_findings(with_unfinished_findings(findings, case.unfinished or ())))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import combinations, product
+from itertools import product
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Severity
@@ -217,15 +217,11 @@ def is_accounted_for(context: DiagnosisContext, name: str) -> bool:
     return any(name == other or are_disconnected(context, name, other) for other in context.explained)
 
 
-def is_divided(context: DiagnosisContext) -> bool:
-    """True unless all running daemons are members of one partition, and stay so."""
-    running = [node for node in context.nodes if node.is_running]
-    for node, other in combinations(running, 2):
-        if node.is_forming or other.is_forming or are_disconnected(context, node.name, other.name):
-            return True
-        if other.name not in node.view.members or node.name not in other.view.members:
-            return True
-    return False
+def are_divided(context: DiagnosisContext, first: NodeEvidence, second: NodeEvidence) -> bool:
+    """True unless the daemons on two nodes are members of one partition, and stay so."""
+    if first.is_forming or second.is_forming or are_disconnected(context, first.name, second.name):
+        return True
+    return first.name not in second.view.members or second.name not in first.view.members
 
 
 def is_isolated(context: DiagnosisContext, name: str) -> bool:

@@ -159,3 +159,9 @@ async def test_node_that_presents_another_host_key_is_not_advised_to_power_on_an
     stopped, access, *_ = await findings(nodes)
     assert (stopped.code, access.code) == ("daemon-stopped", "node-unreachable")
     assert len(access.remedies) == 1
+
+
+def test_past_loss_of_a_node_does_not_hide_that_its_link_is_down_now() -> None:
+    lost = warning("lost-lately", "a", breaks=(Subject(Part.RESTARTS, "a"),))
+    assert outline(lost, warning("restarts", "a")) == [("lost-lately", "past")]
+    assert outline(lost, warning("link-down", "a")) == [("link-down", "problem"), ("lost-lately", "past")]

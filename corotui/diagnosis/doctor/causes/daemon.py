@@ -299,11 +299,13 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         title = f"terminate process {pids} and start the service on {node.name}"
         remedy = remedies.start(context, node, title)
         remedy = replace(remedy, manual_commands=(f"kill {pids}", *remedy.manual_commands))
+    has_effect = node.unit.has_failed or context.is_outside_ring(node.name)
     yield Finding(
-        Severity.ERROR if node.unit.has_failed or context.is_outside_ring(node.name) else Severity.WARNING,
+        Severity.ERROR if has_effect else Severity.WARNING,
         "already-running",
         what,
         place=f"process {pids}",
+        is_dormant=not has_effect,
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),

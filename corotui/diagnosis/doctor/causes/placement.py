@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import combinations
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
 from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.diagnosis.doctor.traffic import is_divided
+from corotui.diagnosis.doctor.traffic import are_divided
 from corotui.monitor.resource_findings import MISPLACED
 from corotui.monitor.resources import RUNS_TWICE, partition_stop
 from corotui.stack.logs.failure_logs import KERNEL_LOG
@@ -39,13 +40,19 @@ def exclusive_directory(config: ResourceConfig) -> str:
 
 def _other_pacemakers(context: DiagnosisContext, view: PacemakerView) -> set[str]:
     """Return the nodes whose own Pacemaker may have started what the queried one does not know of."""
-    if not is_divided(context):
+    running = [node for node in context.nodes if node.is_running and node.facts.pacemaker_running]
+    asked = context.node(view.state.asked or "")
+    if asked is None:
         return set()
-    nodes = [node for node in context.nodes if node.facts.pacemaker_running and node.name != view.state.asked]
-    return {pacemaker_name(node, view.state) for node in nodes}
+    others = [node for node in running if node is not asked and are_divided(context, asked, node)]
+    return {pacemaker_name(node, view.state) for node in others}
 
 
 def _split_instances(context: DiagnosisContext, resource: Resource, signs: Mapping[str, Evidence]) -> Finding:
+    views = [node.view for node in context.nodes if node.is_running]
+    partitions = {frozenset(view.members) for view in views}
+    # While the membership is changing, the tools still list the old one, and no partition can be named.
+    are_distinct = len(partitions) > 1 and all(one.isdisjoint(other) for one, other in combinations(partitions, 2))
     return Finding(
         Severity.ERROR,
         RUNS_TWICE,
@@ -53,7 +60,7 @@ def _split_instances(context: DiagnosisContext, resource: Resource, signs: Mappi
         place=resource.name,
         why="The Pacemaker of each partition can start it, and would start it again after a manual stop.",
         evidence=tuple(signs.values()),
-        remedies=(partition_stop([node.view for node in context.nodes if node.is_running]),),
+        remedies=(partition_stop(views),) if are_distinct else (),
         about=(Subject(Part.UNITY),),
     )
 
@@ -218,8 +225,8 @@ def is_address_of_split(context: DiagnosisContext, finding: Finding) -> bool:
     view = pacemaker_view(context)
     if view is None or finding.code != "address-twice":
         return False
-    holders = [node for node in context.nodes if any(item.node == node.name for item in finding.evidence)]
-    is_divided_now = is_divided(context) and all(node.facts.pacemaker_running for node in holders)
+    holders = {pacemaker_name(node, view.state) for node in context.nodes if node.name in affected_nodes(finding)}
+    is_divided_now = not holders.isdisjoint(_other_pacemakers(context, view))
     split = [resource for resource in view.state.resources if resource.is_split or is_divided_now]
     return any(view.config(resource).parameters.get("ip") == finding.place for resource in split)
 
