@@ -40,7 +40,7 @@ FINDING_PAGES = {
     "distributions": "package-unavailable repository-disabled signed-packages-only",
     "pacemaker": "address-stays needs-registration "
     "node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
-    "causes": "service-not-listening service-port-closed",
+    "causes": "service-not-listening service-port-closed service-probe-failed",
     "quorum-device": "qdevice- qnetd-",
     "proxmox": "managed-by-proxmox pmxcfs- proxmox-",
     "links": "links-share-interface single-link",

@@ -11,7 +11,7 @@ _DIRECTORY = {"--d": "--directory"}
 _PRACTICE = {"--b": "--bare", "--no": "--nodes", "--p": "--password-sudo"}
 _ROLLOUT = {"--ac": _NEW_KEYS, "--al": "--allow-pacemaker"}
 _SHORTEST = {
-    "corotui": {"--a": "--ascii", "--s": "--slow"},
+    "corotui": {"--a": "--ascii", "--n": "--no-mouse", "--s": "--slow"},
     "corotui apply": _ROLLOUT,
     "corotui conf check": {"--f": "--facts"},
     "corotui doctor": {"--a": _NEW_KEYS, "--f": "--fix", "--p": "--prove"},
@@ -28,7 +28,7 @@ _SHORTEST = {
     "corotui recover": {"--a": _NEW_KEYS},
     "corotui restart": _DIRECTORY,
     "corotui restore": _ROLLOUT,
-    "corotui serve-metrics": {"--a": _NEW_KEYS, "--r": "--record"},
+    "corotui serve-metrics": {"--a": _NEW_KEYS, "--n": "--no-review", "--r": "--record"},
     "corotui start": {"--a": _NEW_KEYS, **_DIRECTORY},
     "corotui status": {"--a": _NEW_KEYS},
     "corotui stop": _DIRECTORY,

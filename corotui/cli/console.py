@@ -34,6 +34,7 @@ def open_console(args: argparse.Namespace, out: Output) -> int:
     if not os.environ.get("NO_COLOR"):
         os.environ.pop("NO_COLOR", None)  # empty means unset (no-color.org), but Textual treats it as set
     style = {"readonly": args.readonly, "ascii": args.ascii, "slow": args.slow, "mouse": not args.no_mouse}
+    style["diagnoses"] = not args.no_doctor
     if args.tour and (seed is not None or args.directory is None):
         raise UsageError("The tour requires a practice cluster.", next_step="Run `corotui practice tour`.")
     if seed is not None:

@@ -64,7 +64,7 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
             taken.append(doctor.guidance.remedy)
         title = doctor.guidance.title
         chosen, failed, interrupted = await _run_fix(workflow, args, out)
-        doctor.offers_failed_fixes = False
+        doctor.examiner.offers_failed_fixes = False
         began = time.monotonic()
         if failed or interrupted:
             await doctor.diagnose()

@@ -236,8 +236,8 @@ class Evidence:
 
 
 @dataclass(frozen=True, slots=True)
-class CauseLink:
-    """Identifies the finding from which another one follows."""
+class FindingKey:
+    """Identifies a finding, even if its text changes."""
 
     code: str
     node: str | None
@@ -272,13 +272,19 @@ class Finding:
     """One part, on each affected node. Empty if the code and the nodes of the finding say that."""
     breaks: tuple[Subject, ...] = field(default=(), compare=False, metadata=NOT_STORED)
     """What the check has seen fail because of this, besides the parts that always depend on it."""
+    links: tuple[int, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """The only links that it concerns. Empty if it concerns all of them, or if that is unknown."""
     is_dormant: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if the check knows that this has no effect now."""
     role: Role | None = field(default=None, compare=False, metadata=NOT_STORED)
     """None outside the doctor's assessment."""
-    cause: CauseLink | None = field(default=None, compare=False, metadata=NOT_STORED)
+    cause: FindingKey | None = field(default=None, compare=False, metadata=NOT_STORED)
     effects: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
     """The headlines of its effects, if `with_effects_folded` shows them here."""
+
+    @property
+    def key(self) -> FindingKey:
+        return FindingKey(self.code, self.node, self.place)
 
     @property
     def is_past(self) -> bool:
@@ -309,7 +315,7 @@ class Finding:
 
 def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tuple[Finding, ...]:
     """Return a diagnosis in which each effect is a line under its cause, unless it has a step or is `kept`."""
-    effects: dict[CauseLink, list[str]] = {}
+    effects: dict[FindingKey, list[str]] = {}
     listed = []
     for finding in findings:
         has_step = finding.severity is Severity.ERROR and bool(finding.remedies)
@@ -319,7 +325,7 @@ def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tu
             effects.setdefault(finding.cause, []).append(finding.what)
     folded = []
     for finding in listed:
-        own = effects.pop(CauseLink(finding.code, finding.node, finding.place), ())
+        own = effects.pop(finding.key, ())
         folded.append(replace(finding, effects=tuple(own)))
     return tuple(folded)
 

@@ -83,6 +83,20 @@ class Install:
 
 
 @dataclass(frozen=True, slots=True)
+class ClientProbe:
+    """How this machine uses the service: with a TCP connection, or with a shell command.
+
+    It is never stored: a command may contain a password, and a record from a node must not run anything here.
+    """
+
+    host: str = ""
+    port: int = 0
+    command: str = field(default="", repr=False)
+    others: tuple[ClientProbe, ...] = ()
+    """The probes of further services. An attempt succeeds only if all probes do."""
+
+
+@dataclass(frozen=True, slots=True)
 class ServiceChecks:
     """The operator's own checks of one service. Each is "" if it is not set."""
 
@@ -90,7 +104,7 @@ class ServiceChecks:
     ready: str = ""
     """The command that must succeed on a node before the node takes the service over."""
     probe: str = ""
-    """HOST:PORT, to measure outages with connections from this machine."""
+    """HOST:PORT, to which this machine connects as a client would."""
     probe_command: str = ""
     rebuild: str = ""
     """The command that gives a node a new copy of the primary's data."""

@@ -80,6 +80,8 @@ class Part(Enum):
     RECOVERY = auto()
     """Pacemaker can act on a failure: it can fence, and is not in maintenance mode."""
     RESOURCE = auto()
+    SERVICE = auto()
+    """Clients can use a service that Pacemaker has started."""
     DATA = auto()
     OPERATION = auto()
     """A change, a test or a repair that has begun, with its temporary settings."""
@@ -93,7 +95,7 @@ class Subject:
 
     part: Part
     node: str = ""
-    """Empty for the whole cluster."""
+    """Empty for the whole cluster. For `Part.SERVICE`, this is the name of the service."""
 
 
 def subjects_on(nodes: Iterable[str], *parts: Part) -> tuple[Subject, ...]:

@@ -29,13 +29,14 @@ def run(
     ascii: bool = False,
     slow: bool = False,
     mouse: bool = True,
+    diagnoses: bool = True,
     tour: bool = False,
     accept_new_host_keys: bool = False,
 ) -> int:
     """Run the console on a cluster directory until the operator quits. Return the exit code.
 
     `slow` updates the screen once per second, for slow connections. `ascii` restricts the output to ASCII. `tour` adds
-    the guided tour of a practice cluster.
+    the guided tour of a practice cluster. With `diagnoses`, a symptom starts a diagnosis.
 
     Raises FileError or UsageError before anything is shown.
     """
@@ -47,7 +48,7 @@ def run(
         from corotui.console.tour import TourScreen  # imported late, because it loads the practice faults
 
         screen_type = TourScreen
-    app.session = Session(app, workflow, prompter, screen_type, readonly=readonly, slow=slow)
+    app.session = Session(app, workflow, prompter, screen_type, readonly=readonly, slow=slow, diagnoses=diagnoses)
     return asyncio.run(run_to_completion(app, mouse=mouse))
 
 
@@ -59,6 +60,7 @@ async def run_unsaved(
     ascii: bool,
     slow: bool,
     mouse: bool,
+    diagnoses: bool,
     accept_new_host_keys: bool,
 ) -> int:
     """Like `run`, for a cluster that was discovered through one of its nodes."""
@@ -67,7 +69,9 @@ async def run_unsaved(
     prompter.accepts_new_host_keys = accept_new_host_keys
     workflow.prompts.prompter = prompter
     app.style_context.target = target
-    app.session = Session(app, workflow, prompter, MainScreen, readonly=readonly, slow=slow, save=workflow.save)
+    app.session = Session(
+        app, workflow, prompter, MainScreen, readonly=readonly, slow=slow, diagnoses=diagnoses, save=workflow.save
+    )
     return await run_to_completion(app, mouse=mouse)
 
 

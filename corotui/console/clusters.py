@@ -132,11 +132,18 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     AUTO_FOCUS = "RowList"
 
     def __init__(
-        self, app: ConsoleApp, here: Path, selected: Path, *, readonly: bool = False, slow: bool = False
+        self,
+        app: ConsoleApp,
+        here: Path,
+        selected: Path,
+        *,
+        readonly: bool = False,
+        slow: bool = False,
+        diagnoses: bool = True,
     ) -> None:
         """`here` is the directory that is searched for clusters, and `selected` is the initial cursor position.
 
-        `readonly` and `slow` are passed to each `Session`.
+        `readonly`, `slow` and `diagnoses` are passed to each `Session`.
         """
         super().__init__()
         self.directories = known_clusters(here)
@@ -149,6 +156,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._selected = selected
         self._readonly = readonly
         self._slow = slow
+        self._diagnoses = diagnoses
         self._adoption_draft: dict[str, str] = {}  # the fields of both forms, for another attempt
         self._prompter = ConsolePrompter()  # used only for adoption; an open cluster has its own
         # Report failures in the list. In an open cluster, they would seem to concern that cluster's nodes.
@@ -260,7 +268,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         remember_cluster(directory)
         self.background.cancel_watch(_SURVEY)
         self._prompter.detach()  # a password prompt for another cluster could be mistaken for this cluster's
-        app.session = Session(app, workflow, prompter, MainScreen, readonly=self._readonly, slow=self._slow)
+        app.session = Session(
+            app, workflow, prompter, MainScreen, readonly=self._readonly, slow=self._slow, diagnoses=self._diagnoses
+        )
         await app.push_screen(app.session.screen)
 
     def close_cluster(self, session: OpenCluster) -> None:
@@ -393,7 +403,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), CLUSTER_LIST, self._keys, self._always))
 
 
-def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool) -> tuple[int, Sequence[str]]:
+def run_list(
+    here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool, diagnoses: bool
+) -> tuple[int, Sequence[str]]:
     """Show the cluster list until the operator quits. The list opens again after work that was left running has ended.
 
     Return the exit code and the requested `corotui practice` command, which is empty if there is none.
@@ -401,7 +413,7 @@ def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool
     selected = here
     while True:
         app = ConsoleApp(terminal_style(ascii=ascii))
-        clusters = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow)
+        clusters = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow, diagnoses=diagnoses)
         app.home = clusters
         code = asyncio.run(run_to_completion(app, mouse=mouse))
         if app.session is None or code:

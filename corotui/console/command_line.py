@@ -15,7 +15,6 @@ from corotui.console.gate import plan_and_confirm
 from corotui.console.navigation import OVERVIEW
 from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.reboot import open_reboot
-from corotui.console.render.findings import identity
 from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
@@ -63,7 +62,7 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
         entries.append(Entry(row.name, "service", partial(show, GridItem(row.name))))
     for step, findings in console.state.findings_by_step.items():
         entries += [
-            Entry(finding.what, "finding", partial(_select, screen, step, identity(finding)))
+            Entry(finding.what, "finding", partial(_select, screen, step, finding.key))
             for finding in findings
             if finding.severity is not Severity.OK
         ]

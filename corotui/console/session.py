@@ -84,12 +84,14 @@ class Session:
         *,
         readonly: bool = False,
         slow: bool = False,
+        diagnoses: bool = True,
         save: Callable[[Path], None] | None = None,
     ) -> None:
         """Create a session. `prompter` must be the workflow's prompter. `make_view` creates the session's screen.
 
-        `save` creates the directory of a cluster that has none.
+        `save` creates the directory of a cluster that has none. With `diagnoses`, a symptom starts a diagnosis.
         """
+        self._diagnoses = diagnoses
         self._save = save
         self._overviews = OverviewBuilder()
         self.subject: object = None
@@ -470,6 +472,7 @@ class Session:
         if not self.background.is_loaded:
             await self.workflow.import_part("node_shells")
             await self.workflow.connect_while_importing("ring")
+        self.workflow.ring.diagnoses_unasked = self._diagnoses
         await self.workflow.ring.watch()
 
     def stop(self) -> None:

@@ -110,17 +110,3 @@ class StartOrder(StrEnum):
     TOGETHER = "together"
     ROLLING = "rolling"
     """Restart one node at a time. Each node must rejoin the cluster before the next node stops."""
-
-
-@dataclass(frozen=True, slots=True)
-class ClientProbe:
-    """How this machine uses the service: with a TCP connection, or with a shell command.
-
-    It is never stored: a command may contain a password, and a record from a node must not run anything here.
-    """
-
-    host: str = ""
-    port: int = 0
-    command: str = field(default="", repr=False)
-    others: tuple[ClientProbe, ...] = ()
-    """The probes of further services. An attempt succeeds only if all probes do."""

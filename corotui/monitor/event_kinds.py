@@ -59,6 +59,7 @@ class EventKind(StrEnum):
     STANDBY_ENDED = "standby-ended"
     MAINTENANCE_STARTED = "maintenance-started"
     MAINTENANCE_ENDED = "maintenance-ended"
+    DIAGNOSED = "diagnosed"
     OPERATION = "operation"
     NOT_MONITORED = "not-monitored"
     UNKNOWN = "unknown"
@@ -161,7 +162,7 @@ class EventFields:
     operator: str | None = None
     """The user who made the change."""
     title: str | None = None
-    """The human-readable title of an operation."""
+    """The human-readable title of an operation, or the headline of a diagnosed problem."""
     error: str | None = None
     """The node's error message, or the exit reason of a failed resource action."""
     until: float | None = None
@@ -175,13 +176,17 @@ class EventFields:
     reason: str | None = None
     """Pacemaker's reason for the fencing, quoted from its log."""
     is_certain: bool | None = None
-    """For a reset by a watchdog: whether the node logged the reset. Otherwise it is inferred or assumed."""
+    """Whether a node has logged its reset by a watchdog, or whether a diagnosed problem is certain."""
     failover_test: str | None = None
     """The case of the failover test that led to the fencing, such as "isolate"."""
     replication: str | None = None
     """The state of a standby, such as "disconnected"."""
     lag_bytes: int | None = None
     """How far the standby was behind when its state changed."""
+    code: str | None = None
+    """The finding code of a diagnosed problem."""
+    next_step: str | None = None
+    """The doctor's human-readable next step."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,6 +65,7 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.STANDBY_ENDED: "standby ended on {node}",
     EventKind.MAINTENANCE_STARTED: "maintenance mode started on {node}",
     EventKind.MAINTENANCE_ENDED: "maintenance mode ended on {node}",
+    EventKind.DIAGNOSED: "diagnosis: {title}",
     EventKind.OPERATION: "{title}",
     EventKind.NOT_MONITORED: "not monitored",
     EventKind.UNKNOWN: "unknown event",
@@ -157,6 +158,9 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"no primary for at least {format_duration(fields.seconds)}"
         case EventKind.REPLICATION_BROKEN if fields.lag_bytes:
             return f"{format_size(fields.lag_bytes)} behind"
+        case EventKind.DIAGNOSED:
+            certainty = "certain" if fields.is_certain else "likely"
+            return f"{certainty}; next step: {fields.next_step}" if fields.next_step else certainty
         case EventKind.NOT_MONITORED:
             return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:

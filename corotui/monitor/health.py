@@ -65,6 +65,8 @@ class HealthKind(StrEnum):
     GUEST_UNKNOWN = "guest-unknown"
     NOT_READ = "not-read"
     """Pacemaker has not been queried, or is electing a DC."""
+    PROBE_FAILED = "probe-failed"
+    """The fault may be on the operator's machine, so this does not count as an outage."""
     CHANGE_UNFINISHED = "change-unfinished"
     MAINTENANCE = "maintenance"
     NO_SUCCESSOR = "no-successor"
@@ -131,7 +133,12 @@ _KINDS = {
         HealthKind.PMXCFS,
         HealthKind.NO_SSH,
     ),
-    HealthState.UNKNOWN: (HealthKind.UNKNOWN, HealthKind.NOT_READ, HealthKind.REPLICATION_UNKNOWN),
+    HealthState.UNKNOWN: (
+        HealthKind.UNKNOWN,
+        HealthKind.NOT_READ,
+        HealthKind.PROBE_FAILED,
+        HealthKind.REPLICATION_UNKNOWN,
+    ),
     HealthState.DEGRADED: (
         HealthKind.GUEST_DOWN,
         HealthKind.GUEST_UNKNOWN,
@@ -233,7 +240,7 @@ def ring_document(ring: Ring) -> dict[str, object]:
 
 def cluster_health(ring: Ring) -> Health:
     """Return the health of corosync, Pacemaker and the services."""
-    problems = [*_cluster_problems(ring), *_corosync_problems(ring), *_guest_problems(ring)]
+    problems = [*_cluster_problems(ring), *_corosync_problems(ring), *_guest_problems(ring), *_client_problems(ring)]
     state = ring.pacemaker
     if state is not None:
         problems += [*pacemaker_problems(state), *_daemon_problems(ring, state), *_service_problems(state)]
@@ -394,6 +401,12 @@ def _guest_problems(ring: Ring) -> Iterator[HealthProblem]:
             yield HealthProblem(HealthKind.GUEST_DOWN, row.name, text=f"{row.name} is down")
         elif row.state is ServiceState.UNKNOWN:
             yield HealthProblem(HealthKind.GUEST_UNKNOWN, row.name, text=f"the state of {row.name} is unknown")
+
+
+def _client_problems(ring: Ring) -> Iterator[HealthProblem]:
+    for service, attempt in ring.clients.items():
+        if attempt.error:
+            yield HealthProblem(HealthKind.PROBE_FAILED, service, text=f"the probe of {service} fails")
 
 
 def _daemon_problems(ring: Ring, state: Pacemaker) -> Iterator[HealthProblem]:

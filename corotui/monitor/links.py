@@ -126,6 +126,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
             node=outage.node or (down[0] if len(down) == 1 else None),
             place=outage.name,
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
+            links=(outage.link,),
         )
 
 

@@ -235,6 +235,15 @@ class RunningOperation:
 
 
 @dataclass(frozen=True, slots=True)
+class ClientAttempt:
+    """The result of a service's probe, from the operator's machine. Reports store the fields by name."""
+
+    probe: str
+    """Its description, without secrets."""
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Ring:
     """The cluster state, merged from the views of all nodes."""
 
@@ -277,6 +286,8 @@ class Ring:
     stability: Stability | None = field(default=None, repr=False)
     """What has disturbed the ring lately; None if the logs were not read."""
     operations: tuple[RunningOperation, ...] = field(default=(), compare=False)
+    clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
+    """The results of the probes of the started services, by service."""
 
     @property
     def unreachable(self) -> tuple[str, ...]:

@@ -96,6 +96,17 @@ class Connections:
                     raise  # otherwise the name was reassigned, and the loop tries the new machine
         raise UsageError(f"There is no node {name!r} in this cluster.")
 
+    def current_shell(self, name: str) -> Shell | CorotuiError:
+        """Return the shell of a node without logging in, or the reason why it has none."""
+        node = self._nodes[name]
+        if node.local:
+            return self._local_shell(node)
+        shell = self._remote_shells.get(node)
+        if shell is not None and shell.connected:
+            return shell
+        lost = NodeUnreachableError("the SSH connection was lost", node=name, stage="run")
+        return self._attempts.last_failure(node) or lost
+
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
         """Replace the list of nodes. Connections to unchanged nodes stay open, and all other connections are closed.
 

@@ -130,6 +130,12 @@ class SharedAttempts(Generic[K]):
             except CorotuiError as error:
                 self._failures[key] = (error, time.monotonic())
                 raise
+            self._failures.pop(key, None)
+
+    def last_failure(self, key: K) -> CorotuiError | None:
+        """Return the error of the last attempt, or None if it has succeeded."""
+        failure, _ = self._failures.get(key, (None, 0.0))
+        return failure
 
 
 @asynccontextmanager

@@ -148,7 +148,7 @@ async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> C
         try:
             workflow.load(evaluate=False)
             name = workflow.state.cluster.name
-            ring = await workflow.status.query() if workflow.state.nodes else None
+            ring = await workflow.status.query(probes=True) if workflow.state.nodes else None
             notes = await _upgrade_notes(workflow) if on_disk and ring is not None else ()
         finally:
             await workflow.close()

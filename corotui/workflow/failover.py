@@ -23,11 +23,11 @@ from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.change import run_change
 from corotui.engine.cycle.remote_nodes import describe_untested_remotes
 from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.engine.observe.probe import configured_probe
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.record.report_file import check_report_path, replacement_warnings
 from corotui.errors import CorotuiError
+from corotui.monitor.client_probe import configured_probe
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations

@@ -15,7 +15,7 @@ from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.directory import Directory
 from corotui.engine.site import Site
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, NodeUnreachableError
 from corotui.ssh.connections import Connections, OpeningShell, ReconnectingShell
 from corotui.ssh.fanout import Shells, on_each
 from corotui.ssh.prompts import Prompter
@@ -107,6 +107,17 @@ class NodeShells:
         connections = await self.connections()
         names = self._store.state.node_names
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
+
+    async def connected(self) -> Shells:
+        """Return the shells that the monitor is using, and an error for each other node. This never prompts."""
+        connections = await self.connections()
+        state = self._store.state
+        shells = {name: connections.current_shell(name) for name in state.node_names}
+        for view in state.ring.nodes if state.ring else ():
+            if view.sudo_advice and view.name in shells:
+                refusal = NodeUnreachableError(view.error, node=view.name, stage="sudo", next_step=view.sudo_advice)
+                shells[view.name] = refusal
+        return Shells(shells)
 
     async def reconnecting(self) -> Shells:
         """Return shells that outlast a reboot of their node, or an outage of the network."""

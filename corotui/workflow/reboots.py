@@ -26,13 +26,13 @@ from corotui.engine.change import run_change
 from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.engine.cycle.run import NodeAccess
 from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
-from corotui.engine.observe.probe import configured_probe
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.situation import Situation, take_situation
 from corotui.engine.record.report_file import replacement_warnings
 from corotui.engine.requests import PlanOptions
 from corotui.engine.site import Site
 from corotui.errors import CorotuiError, UsageError
+from corotui.monitor.client_probe import configured_probe
 from corotui.monitor.expected import ExpectedRing, expected_ring
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.query import query_remote_machines

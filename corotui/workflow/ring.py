@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import field, replace
 
 from corotui.changes.failover_test.record import read_failover
 from corotui.classes import dataclass
@@ -27,6 +27,7 @@ from corotui.monitor.log import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.service_probes import ProbeWatch
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
@@ -43,6 +44,7 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
+from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
 _LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
@@ -56,6 +58,8 @@ class WatchedRing(Operations):
     directory: Directory
     shells: NodeShells
     local: LocalState
+    diagnoses_unasked: bool = field(default=False, init=False)
+    """True if a symptom starts a diagnosis in the background."""
 
     @property
     def log_events(self) -> LogEventReader:
@@ -87,16 +91,24 @@ class WatchedRing(Operations):
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
     async def _changes(
-        self, interval: float, *, record: bool, tracker: ChangeTracker, stability: StabilityWatch
+        self,
+        interval: float,
+        *,
+        record: bool,
+        tracker: ChangeTracker,
+        stability: StabilityWatch,
+        unasked: UnaskedDiagnosis,
     ) -> AsyncGenerator[Ring | RingEvent, None]:
         """Yield cluster states and events until the generator is closed, and store them in the workflow state.
 
-        `interval` is the polling interval in seconds. `record` also writes them to the directory's history. `tracker`
-        and `stability` carry over the state of a previous watch.
+        `interval` is the polling interval in seconds. `record` also writes them to the directory's history. The other
+        arguments carry over the state of a previous watch.
         """
         expected = self.expected_ring
         connections = await self.shells.connections()
         changes = watch_ring(connections, expected, interval=interval, changes=tracker, stability=stability)
+        if self.diagnoses_unasked:
+            changes = unasked.added_to(changes)
         disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         has_services = asyncio.Event()
@@ -104,12 +116,18 @@ class WatchedRing(Operations):
         reached_at = time.time()
         late_until = 0.0
         is_first = True
-        async with recorder if record else disabled as record_change, filling as fill_gap_since, aclosing(changes):
+        async with (
+            recorder if record else disabled as record_change,
+            filling as fill_gap_since,
+            aclosing(changes),
+            aclosing(ProbeWatch(self.state.cluster.services)) as probes,
+        ):
             async for seen in changes:
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
                 if not (isinstance(change, Ring) and runs_only_default_conf(change.nodes)):
                     record_change(change)  # the history begins with the cluster
                 if isinstance(change, Ring):
+                    change = probes.added_to(change)
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
                         change = with_unfinished(change, self.directory)
                         if record and self.state.interrupted and change.change is None:
@@ -145,9 +163,10 @@ class WatchedRing(Operations):
     async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
         tracker = ChangeTracker(patient=True)
         stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT)
+        unasked = UnaskedDiagnosis(self.store, self.directory, self.shells)
         while self.state.node_names:
             expected_by = _expectation_inputs(self.state)
-            watched = self._changes(interval, record=record, tracker=tracker, stability=stability)
+            watched = self._changes(interval, record=record, tracker=tracker, stability=stability, unasked=unasked)
             async with aclosing(watched) as changes:
                 async for change in changes:
                     yield change
@@ -271,8 +290,8 @@ class WatchedRing(Operations):
 
 
 def _expectation_inputs(state: WorkflowState) -> object:
-    """Return the fields of the state that determine the expected membership."""
-    return state.cluster.nodes, state.conf, state.without, state.ssh_optional
+    """Return the fields of the state that determine the expected membership and the probes."""
+    return state.cluster.nodes, state.cluster.services, state.conf, state.without, state.ssh_optional
 
 
 async def query_errors(ring: Ring, failure: AgentAction, shell: OpenShell) -> tuple[str, ...] | None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.cluster.finding import Finding
     from corotui.cluster.model import Cluster, Install
     from corotui.diagnosis.doctor.evidence import NodeEvidence
+    from corotui.diagnosis.doctor.guidance import Diagnosis
     from corotui.diagnosis.incidents.model import IncidentReport
     from corotui.diagnosis.review.model import Review
     from corotui.engine.cycle.model import ServiceMove
@@ -325,6 +326,8 @@ class WorkflowState:
     """The last result of querying the fence devices, or None if there has been none."""
     doctor: tuple[Finding, ...] | None = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
+    diagnosis: Diagnosis | None = None
+    """The latest diagnosis of the present, requested or not. None after its symptoms have ended."""
     was_fix_preparation: bool = False
     """True if the last fix has started a node whose fencing its plan announced, so that the start must be repeated."""
     evidence: tuple[NodeEvidence, ...] = ()
@@ -410,6 +413,13 @@ class WorkflowState:
         """The steps before the running cluster. Without Pacemaker, Fencing is listed only while it is shown."""
         has_fencing = self.has_pacemaker or self.step is Step.FENCING
         return tuple(step for step in Step if step is not Step.RING and (has_fencing or step is not Step.FENCING))
+
+    @property
+    def current_diagnosis(self) -> Diagnosis | None:
+        """The latest diagnosis, unless the monitor has seen the symptoms change since it began."""
+        if self.diagnosis is None or self.ring is None or not self.diagnosis.is_about(self.ring):
+            return None
+        return self.diagnosis
 
     @property
     def is_formed(self) -> bool:
@@ -572,6 +582,7 @@ class StateChanges(TypedDict, total=False):
     review: Review | None
     power: PowerCheck | None
     doctor: tuple[Finding, ...] | None
+    diagnosis: Diagnosis | None
     was_fix_preparation: bool
     evidence: tuple[NodeEvidence, ...]
     incidents: IncidentReport | None

@@ -12,6 +12,7 @@ from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring
 from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.service_probes import try_services, with_attempts
 from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import assess, logged_past, read_ring_logs
 from corotui.ssh.batch import QueryBatch
@@ -28,11 +29,12 @@ class StatusQuery(Operations):
     directory: Directory
     shells: NodeShells
 
-    async def query(self, *, for_overview: bool = False, look_back: float = 0.0) -> Ring:
+    async def query(self, *, for_overview: bool = False, look_back: float = 0.0, probes: bool = False) -> Ring:
         """Query the cluster state on all nodes once. An unreachable node is reported with its error.
 
         `for_overview` also queries blocked actions and the guests of Proxmox HA. With `look_back`, corosync's
-        log of that many seconds is read in the same round trip, for the stability.
+        log of that many seconds is read in the same round trip, for the stability. `probes` tries the services as a
+        client.
         """
         async with self.store.busy("querying the cluster"):
             shells = await self.shells.open()
@@ -49,6 +51,8 @@ class StatusQuery(Operations):
             if answers and pacemaker is not None and cib is not None:
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)
             ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
+            if probes:
+                ring = with_attempts(ring, await try_services(pacemaker, self.state.cluster.services))
             if for_overview:
                 scheduler = await query_blocked(pacemaker, cib, connections.shell)
                 ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))

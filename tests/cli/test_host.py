@@ -45,7 +45,7 @@ def seeds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Node]:
         raise NodeUnreachableError("no login", node=name, stage="authenticate")
 
     fake_network(monkeypatch, query, names=dict.fromkeys(("node1", "web", "db", *DOWN), "192.0.2.1"))
-    monkeypatch.setattr("corotui.workflow.doctor.examine", examine)
+    monkeypatch.setattr("corotui.workflow.examiner.examine", examine)
     monkeypatch.setattr("corotui.ssh.connections.Connections.shell", no_connection)
     monkeypatch.setattr("corotui.directory.hosts.CONF_PATH", str(tmp_path / "corosync.conf"))
     (tmp_path / "here").mkdir()

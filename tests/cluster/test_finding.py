@@ -8,7 +8,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.cluster.finding import CauseLink, Evidence, Finding, Remedy, Risk, Severity, by_severity, worst_severity
+from corotui.cluster.finding import Evidence, Finding, FindingKey, Remedy, Risk, Severity, by_severity, worst_severity
 from corotui.cluster.subject import Role
 
 findings = st.builds(
@@ -62,9 +62,9 @@ def test_finding_json_contains_all_fields() -> None:
     assert document["remedies"][0]["commands"] == ["true"]
     assert document["remedies"][0]["risk"] == "node"
     assert document["ruled_out"] == ["key differs: same hash"]
-    of_assessment = {"about", "breaks", "is_dormant", "role", "cause", "effects"}
+    of_assessment = {"about", "breaks", "links", "is_dormant", "role", "cause", "effects"}
     assert set(document) == set(Finding.__dataclass_fields__) - of_assessment
-    effect = replace(finding, role=Role.EFFECT, cause=CauseLink("daemon-stopped", "c", "")).to_json()
+    effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()
     assert (effect["role"], effect["caused_by"]) == ("effect", {"code": "daemon-stopped", "node": "c", "place": ""})
     in_commands = {"manual_commands", "starts_device", "pacemaker_nodes", "cleans_up", "rebuilds"}
     assert set(document["remedies"][0]) == set(Remedy.__dataclass_fields__) - in_commands - {"undo"}

@@ -8,16 +8,21 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.cluster.model import ClientProbe
+from corotui.cluster.subject import Part, Role, Subject
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import default_key
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
+from corotui.diagnosis.doctor.assessment import with_outages
+from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
-from corotui.engine.requests import ClientProbe
+from corotui.monitor.health import Health
 from corotui.monitor.overview.grid import GridCell
 from corotui.monitor.overview.model import make_overview
+from corotui.monitor.symptoms import symptoms_of
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection
@@ -241,3 +246,41 @@ ONLY_NODE1 = replace(overviews.scores(1, 2, 1), devices=(FenceDevice("ipmi", "fe
 )
 def test_header_reports_only_what_is_known_about_fencing(state, stage: FencingStage) -> None:
     assert known_fencing(state, make_overview(state.ring), NOW) is stage
+
+
+def diagnosed(state, finding=console_states.FIREWALL, **fields):
+    problem = replace(finding, role=Role.PROBLEM)
+    diagnosis = Diagnosis(NOW, symptoms_of(state.ring), (problem,), is_complete=True, guidance=Guidance("", problem))
+    return replace(state, diagnosis=replace(diagnosis, **fields))
+
+
+async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_the_step() -> None:
+    state = diagnosed(console_states.ring(healthy=False))
+    async with console(state) as ui:
+        assert state.diagnosis.guidance.title in " ".join(ui.text.split())
+        ui.workflow.guidance = state.diagnosis.guidance
+        await ui.press("f", "y")
+        await ui.until(lambda: "verify_fix" in ui.called)
+        assert ui.called.index("diagnose") < ui.called.index("fix")
+
+
+async def test_f_runs_nothing_if_the_doctor_now_has_another_step() -> None:
+    async with console(diagnosed(console_states.ring(healthy=False))) as ui:
+        ui.workflow.guidance = Guidance(awaited="the new membership")
+        await ui.press("f", "y")
+        assert "diagnose" in ui.called
+        assert "fix" not in ui.called
+
+
+async def test_outdated_diagnosis_offers_no_step() -> None:
+    state = diagnosed(console_states.ring(healthy=False), symptoms=frozenset())
+    async with console(state) as ui:
+        assert "Next step" not in ui.text
+        await ui.press("f")
+        assert "diagnose" not in ui.called
+
+
+def test_header_shows_an_outage_that_only_the_doctor_has_seen() -> None:
+    closed = replace(console_states.FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
+    state = diagnosed(overviews.database(), closed, health=with_outages(Health(()), [closed]))
+    assert {name for _, name in render_header(state, RenderContext(80, NOW)).pieces} == {"alarm"}

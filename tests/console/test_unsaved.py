@@ -15,7 +15,6 @@ from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.node_form import EditNodeForm
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
-from corotui.console.render.findings import identity
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
@@ -107,4 +106,4 @@ async def test_doctor_keeps_the_likeliest_cause_in_view_when_it_arrives_late() -
     async with console(replace(console_states.ring(), doctor=(preliminary,))) as ui:
         await ui.press("d")
         await ui.become(replace(ui.workflow.state, doctor=(console_states.FIREWALL, preliminary)))
-        assert ui.pane.selected == identity(console_states.FIREWALL)
+        assert ui.pane.selected == console_states.FIREWALL.key

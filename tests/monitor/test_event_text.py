@@ -15,6 +15,8 @@ from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.hooks import Hook, message
 from corotui.monitor.model import RingEvent
 from corotui.monitor.released_text import RELEASED_TEXTS
+from corotui.workflow.unasked_diagnosis import diagnosed_event
+from tests.support.console_states import FIREWALL
 from tests.support.event_scenarios import released_form, scenarios
 from tests.support.fencing_logs import FAILED_RESOURCE, NOT_FENCED
 from tests.support.incident_logs import START, log_set
@@ -25,7 +27,8 @@ current_scenarios = cache(scenarios)
 
 def all_events() -> list[RingEvent]:
     logged = (logged_events(log_set(log), START).events for log in (FAILED_RESOURCE, NOT_FENCED))
-    return [event for events in (*current_scenarios().values(), *logged) for event in events]
+    diagnosed = [diagnosed_event(FIREWALL, "open UDP 5405 on node3")]
+    return [event for events in (*current_scenarios().values(), *logged, diagnosed) for event in events]
 
 
 def test_scenarios_produce_every_event_kind() -> None:

@@ -36,11 +36,12 @@ from corotui.monitor.health import (
     ring_problems,
 )
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring
+from corotui.monitor.model import ClientAttempt, DeviceView, LinkView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_trouble
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
 from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.service_probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
 from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.model import NodeFacts
@@ -148,6 +149,7 @@ EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.DEVICE_FAILED: database(power=replace(POWER, failed=True)),
     HealthKind.UNMANAGED: database(replace(DB, managed=False)),
     HealthKind.REPLICATION_UNKNOWN: replicating(ReplicaState.UNKNOWN),
+    HealthKind.PROBE_FAILED: with_attempts(database(), {"pgsql": ClientAttempt("TCP port 5432", "refused")}),
     HealthKind.NO_SSH: corosync(reachable=False),
     HealthKind.PACEMAKER_WARNING: database(power=replace(POWER, is_off=True)),
     HealthKind.SERVICE_PARTIAL: database(vip=replace(VIP, nodes=(), is_off=True)),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.engine.observe.probe import Prober
 from corotui.engine.record.journal import RunState
 from tests.support.simulation.driver import KILLED, Start
 from tests.support.simulation.leftovers import find_leftovers
@@ -28,10 +27,10 @@ def test_case_passes_and_restores_the_cluster(
 ) -> None:
     driver = start("pair")
 
-    async def use_service(_: Prober) -> str:
+    async def use_service(_: str) -> str:
         return "" if driver.cluster.hosts("db") else "down"
 
-    monkeypatch.setattr(Prober, "_run_command", use_service)
+    monkeypatch.setattr("corotui.monitor.client_probe._run_command", use_service)
     driver.accept(f"failover-test --case {case} --probe-command true")
     (result,) = driver.events("case")
     assert (result["verdict"], result["problems"], result["client_outage"] > 0) == ("as-predicted", [], has_outage)

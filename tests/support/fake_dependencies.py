@@ -49,6 +49,10 @@ class FakeConnections:
             raise NodeUnreachableError("no route", node=name, stage="connect")
         return self.shells[name]
 
+    def current_shell(self, name: str) -> Shell | NodeUnreachableError:
+        assert self.shells is not None
+        return NodeUnreachableError("no route", node=name, stage="connect") if name in self.down else self.shells[name]
+
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
         self.known |= {node.name for node in nodes}
 
@@ -75,7 +79,7 @@ _TARGETS = {
     "connect": "corotui.workflow.node_shells.Connections",
     "gather_facts": "corotui.workflow.nodes.gather_all",
     "probe": "corotui.workflow.nodes.observe",
-    "examine": "corotui.workflow.doctor.examine",
+    "examine": "corotui.workflow.examiner.examine",
     "install_from_source": "corotui.workflow.builds.install",
 }
 """The import path of each dependency that can be replaced."""

@@ -12,7 +12,7 @@ from typing import Any
 from corotui.changes.fix.impact import scenario_of
 from corotui.cluster.finding import Finding, Remedy, Risk
 from corotui.cluster.model import Cluster, Node
-from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
@@ -254,7 +254,8 @@ async def findings(
 ) -> tuple[Finding, ...]:
     """Return the doctor's findings for these nodes."""
     conf = conf_of(recorded_nodes()["node1"]) if conf is None else conf
-    found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, runs_agents=runs_agents, sleep=no_sleep)).findings
+    agents = Agents.ALL if runs_agents else Agents.FENCE
+    found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, agents=agents, sleep=no_sleep)).findings
     for remedy in (remedy for finding in found for remedy in finding.remedies):
         starts = [line for line in remedy.commands if re.search(r"(start|stop) (corosync|pacemaker)", line)]
         assert not starts, "only a rollout may start or stop a daemon"

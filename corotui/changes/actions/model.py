@@ -10,13 +10,13 @@ from corotui.changes.actions.requests import (
 )
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.model import ClientProbe
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.observe.probe import probe_sentences
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.expectation import Expectation
 from corotui.engine.predict.impact import NO_IMPACT, Impact
-from corotui.engine.requests import ClientProbe
 from corotui.monitor.expected import ExpectedRing
 from corotui.stack.pacemaker.scenario import Scenario
 

@@ -21,7 +21,6 @@ from corotui.changes.actions.target import interrupted_setback
 from corotui.classes import dataclass
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
-from corotui.engine.observe.probe import configured_probe
 from corotui.engine.predict.data import data_impacts, with_replicas_of
 from corotui.engine.predict.expectation import Expectation, placements_of
 from corotui.engine.predict.impact import Impact, Rollback, ServiceEffect
@@ -34,6 +33,7 @@ from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.stages import Stage
 from corotui.engine.predict.takeovers import agent_warnings, has_election, locked_out, takeover_risks
 from corotui.errors import WorkError
+from corotui.monitor.client_probe import configured_probe
 from corotui.monitor.expected import expected_ring
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy

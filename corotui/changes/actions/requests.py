@@ -6,8 +6,8 @@ from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED
+from corotui.cluster.model import ClientProbe
 from corotui.cluster.phrasing import format_list
-from corotui.engine.requests import ClientProbe
 
 
 @dataclass(frozen=True, slots=True)

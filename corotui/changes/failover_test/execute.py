@@ -23,7 +23,7 @@ from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.cycle.run import CycleContext, NodeAccess
 from corotui.engine.cycle.system import STACK_PACKAGES, read_boot_state, read_packages
-from corotui.engine.observe.probe import Prober, describe_probe
+from corotui.engine.observe.probe import Prober
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import RunState
@@ -31,6 +31,7 @@ from corotui.engine.record.report_file import deliver_report
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.monitor.client_probe import describe_probe
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.shell import Shell
 

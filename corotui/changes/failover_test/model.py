@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
+from corotui.cluster.model import ClientProbe
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
@@ -16,7 +17,6 @@ from corotui.engine.observe.hanging_writes import WriteLog
 from corotui.engine.observe.outages import MeasuredOutage
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact
-from corotui.engine.requests import ClientProbe
 from corotui.monitor.expected import ExpectedRing
 
 TITLE = "Failover test"

@@ -26,7 +26,7 @@ from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.cycle import gates
 from corotui.engine.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.engine.observe.deviations import DeviationKind
-from corotui.engine.observe.probe import CLIENT_LIMIT, describe_probe, probing
+from corotui.engine.observe.probe import CLIENT_LIMIT, probing
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import RunRecord, RunState
@@ -34,6 +34,7 @@ from corotui.engine.record.report_file import deliver_report
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.monitor.client_probe import describe_probe
 from corotui.monitor.health import HealthKind, ring_problems
 
 _LAST_QUERY_LIMIT = 15.0

@@ -7,13 +7,13 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
+from corotui.cluster.model import ClientProbe
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact
-from corotui.engine.requests import ClientProbe
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthProblem
 

@@ -21,8 +21,8 @@ from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
 from corotui.cluster.model import Cluster
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
-from corotui.engine.observe.probe import probe_of
 from corotui.errors import UsageError
+from corotui.monitor.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

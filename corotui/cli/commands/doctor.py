@@ -24,8 +24,9 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         began = time.monotonic()
         if args.node is not None:
             args.node = workflow.state.cluster.name_of(args.node)
-        workflow.doctor.runs_agents = args.run_agents
-        workflow.doctor.offers_failed_fixes = args.fix not in (None, NEXT)
+        if args.run_agents:
+            workflow.doctor.examiner.allow_all_agents()
+        workflow.doctor.examiner.offers_failed_fixes = args.fix not in (None, NEXT)
         if args.prove:
             await attempt_work(workflow.nodes.discover(packages=False), out)
             await attempt_work(workflow.nodes.probe(), out)

@@ -12,8 +12,8 @@ from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
 from corotui.engine.approve.approval import Approved
-from corotui.engine.observe.probe import probe_of
 from corotui.engine.outcome import Outcome
+from corotui.monitor.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

@@ -52,7 +52,8 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
         ):
             out.document({"event": "listening", "url": url})
             out.info(f"Serving metrics at {url} (press Ctrl+C to stop).")
-            async with asyncio.timeout(args.duration), aclosing(watched_ring(workflow, args, out)) as changes:
+            watched = watched_ring(workflow, args, out, diagnoses=bool(args.hooks or args.record))
+            async with asyncio.timeout(args.duration), aclosing(watched) as changes:
                 async for change in changes:
                     if isinstance(change, Ring):
                         last = change

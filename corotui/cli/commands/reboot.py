@@ -12,9 +12,9 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import print_text
 from corotui.cli.session import take_directory
 from corotui.engine.approve.plan_text import PlanText, describe_plan
-from corotui.engine.observe.probe import probe_of
 from corotui.engine.record.report_file import check_report_path
 from corotui.errors import UsageError
+from corotui.monitor.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

@@ -28,7 +28,8 @@ async def report(args: argparse.Namespace, out: Output) -> int:
         state = workflow.state
         findings = state.doctor or ()
 
-    bundle = make_bundle(state, workflow.directory, time.time(), workflow.doctor.incidents, workflow.doctor.changes)
+    logs = workflow.doctor.examiner.logs
+    bundle = make_bundle(state, workflow.directory, time.time(), logs.incidents, logs.changes)
     text = write_document(bundle, findings) + "\n" if path.suffix == ".json" else render_page(bundle, findings)
     data = text.encode("utf-8", "replace")
     write_private(path, data)

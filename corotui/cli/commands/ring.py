@@ -66,7 +66,8 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                     out.document({"event": "change", **change.to_json()})
                     out.data(event_line(change, out))
                     out.flush()
-                    change_count += 1
+                    if change.kind is not EventKind.DIAGNOSED:  # scripts count on the changes of the cluster
+                        change_count += 1
                     if args.count is not None and change_count >= args.count:
                         break
                 if logs is not None:
@@ -92,13 +93,14 @@ def _significant_fields(ring: Ring) -> object:
 
 
 async def watched_ring(
-    workflow: Workflow, args: argparse.Namespace, out: Output
+    workflow: Workflow, args: argparse.Namespace, out: Output, *, diagnoses: bool = True
 ) -> AsyncGenerator[Ring | RingEvent, None]:
-    """Yield cluster states and events until closed. `args` provides --interval, --record and --hooks.
+    """Yield cluster states and events until closed. `args` provides --interval, --record, --hooks and --no-doctor.
 
     If recording or a hook fails, the failure is reported and monitoring continues.
     """
     hooks = read_hooks(args.hooks) if args.hooks else ()
+    workflow.ring.diagnoses_unasked = diagnoses and not args.no_doctor
     async with (
         hooked(hooks, workflow.state.cluster.name, partial(print_note, out)) as call_hooks,
         aclosing(workflow.ring.changes(args.interval, record=args.record)) as changes,

@@ -22,7 +22,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes once and print the state of the cluster."""
     async with open_cluster(args, out, evaluate=False) as workflow:
         await workflow.connect_while_importing("status")
-        ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT)
+        ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT, probes=True)
         cluster = workflow.state.cluster.name
     if args.check:
         state = check_state(ring)

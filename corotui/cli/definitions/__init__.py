@@ -6,7 +6,7 @@ Each module defines one group of commands. The commands are implemented in `coro
 from __future__ import annotations
 
 from corotui import __version__
-from corotui.cli.definitions.arguments import add_flag, add_host_key_option, add_login_options
+from corotui.cli.definitions.arguments import add_flag, add_host_key_option, add_login_options, add_no_doctor
 from corotui.cli.definitions.command import EXIT_CODES, Command, Group
 from corotui.cli.definitions.reference import GROUPS
 from corotui.cli.parser import Parser
@@ -40,6 +40,7 @@ def console_parser() -> Parser:
     add_flag(console, "--ascii", help="use only ASCII characters (default on a Linux virtual console)")
     add_flag(console, "--slow", help="redraw once per second, for slow connections")
     add_flag(console, "--no-mouse", help="do not capture the mouse")
+    add_no_doctor(console)
     add_flag(console, "--tour", help="show the guided tour; see `corotui practice tour`")
     general = parser.add_argument_group("General options")
     general.add_argument("--version", action="version", version=f"corotui {__version__}", help="print the version")

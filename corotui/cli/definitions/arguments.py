@@ -118,6 +118,10 @@ def _add_override(parser: Parser, name: str, override: str, text: str) -> None:
     parser.add_argument(name, dest="overrides", action="append_const", const=override, help=text)
 
 
+def add_no_doctor(parser: argparse._ActionsContainer) -> None:
+    add_flag(parser, "--no-doctor", help="do not diagnose faults automatically")
+
+
 def add_allow_slow(parser: Parser) -> None:
     _add_override(parser, "--allow-slow", "slow", "change a node even if it takes seconds to respond")
 

@@ -6,7 +6,7 @@ import argparse
 import re
 from pathlib import Path
 
-from corotui.cli.definitions.arguments import add_cluster_arguments, add_cluster_or_host, add_flag
+from corotui.cli.definitions.arguments import add_cluster_arguments, add_cluster_or_host, add_flag, add_no_doctor
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
 from corotui.cluster.phrasing import TIME_FORMS
@@ -47,7 +47,7 @@ def _listen_address(text: str) -> tuple[str, int]:
 
 
 def _add_watch_options(parser: Parser, *, interval: float) -> None:
-    """Add --interval with the given default, --for, --record and --hooks."""
+    """Add --interval with the given default, --for, --record, --hooks and --no-doctor."""
     parser.add_argument(
         "--interval",
         type=_seconds,
@@ -60,6 +60,7 @@ def _add_watch_options(parser: Parser, *, interval: float) -> None:
     parser.add_argument(
         "--hooks", type=Path, metavar="FILE", help="run the commands and webhooks in FILE when events occur"
     )
+    add_no_doctor(parser)
 
 
 @GROUP.command(
@@ -98,6 +99,8 @@ def status(parser: Parser) -> None:
     description=f"""Prints one line per event until interrupted: nodes that join, leave or are lost, fencings, reboots,
 promotions, splits, link and quorum changes, reloads and pauses. With --json, it prints one document per event and one
 for each new cluster state. If --for or --count ends the command, the exit code is that of `status`.
+
+When a fault appears, the doctor looks for its cause, which is printed as the event `diagnosed`. --count skips these.
 
 --logs merges the corosync and Pacemaker logs of all nodes into the output, starting with the most recent lines.
 

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import TypeVar
 
 from corotui.cluster.commands import operator_command_fault
+from corotui.cluster.model import ClientProbe
 from corotui.cluster.short_names import full_name
 from corotui.console.dialogs.forms import Form, typed_directory
-from corotui.engine.observe.probe import probe_of
 from corotui.engine.record.report_file import check_report_path
-from corotui.engine.requests import ClientProbe
 from corotui.errors import UsageError
+from corotui.monitor.client_probe import probe_of
 from corotui.workflow.fencing_stage import monitored_cib
 from corotui.workflow.reboots import chosen_nodes
 from corotui.workflow.state import WorkflowState

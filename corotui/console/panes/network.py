@@ -11,7 +11,6 @@ from corotui.cluster.finding import Finding
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
-from corotui.console.render.findings import identity
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_network
 from corotui.console.widgets import FormFields
@@ -56,7 +55,7 @@ class NetworkPane(StepPane):
     def update_content(self) -> None:
         super().update_content()
         state = self.state
-        blocker = next(map(identity, step_status(state, self.step).blockers), None)
+        blocker = next((finding.key for finding in step_status(state, self.step).blockers), None)
         if blocker != self._blocker and not state.busy and self.row_list.rows:
             self._blocker = blocker
             self.row_list.select(blocker)  # this scrolls a new cause into view

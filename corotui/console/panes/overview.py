@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from textual.app import ComposeResult
 from textual.containers import Horizontal
 
+from corotui.cluster.finding import Finding
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding, KeyScope, do_nothing
@@ -22,6 +23,8 @@ from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContex
 from corotui.console.render.overview import (
     HEALTHY_NODES,
     render_condition,
+    render_diagnosis,
+    render_earlier_diagnosis,
     render_nodes,
     render_problems,
     stale_services_time,
@@ -103,7 +106,8 @@ class OverviewPane(ClusterPane):
         reboot = state.reboot
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
-        problems = render_problems(ring, overview, context, most=6 if self._is_tall else 2)
+        most = 6 if self._is_tall else 2
+        problems = render_problems(ring, overview, context, most, self._render_causes(ring, context, most))
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
@@ -121,6 +125,26 @@ class OverviewPane(ClusterPane):
         if reboot is None:
             return sections(rows, self._render_timeline(ring, len(rows), context))
         return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
+
+    def _render_causes(self, ring: Ring, context: RenderContext, most: int) -> list[Row]:
+        """Return what the doctor has found. During a change, the symptoms may be planned and pass quickly."""
+        diagnosis = self.state.diagnosis
+        progress = self.state.progress
+        if diagnosis is None or self.state.reboot is not None or (progress is not None and progress.running):
+            return []
+        if self.state.current_diagnosis is None:
+            return render_earlier_diagnosis(diagnosis, ring, context, most)
+        return render_diagnosis(
+            diagnosis, context, most, offers_fix=self._step is not None and not self.console.readonly
+        )
+
+    @property
+    def _step(self) -> Finding | None:
+        """The finding of the next step, if corotui can take that step."""
+        diagnosis = self.state.current_diagnosis
+        if diagnosis is None or not diagnosis.guidance.is_automatic:
+            return None
+        return diagnosis.guidance.finding
 
     def _render_timeline(self, ring: Ring, used: int, context: RenderContext) -> list[Row]:
         """Return the last hour, if a tall pane has room for it above the events."""
@@ -222,7 +246,29 @@ class OverviewPane(ClusterPane):
         test = failover_key(self.console)
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
-        return (reboot, test, *actions, *corosync, refresh, self._fold_key())
+        return (self._fix_key(), reboot, test, *actions, *corosync, refresh, self._fold_key())
+
+    def _fix_key(self) -> KeyBinding:
+        about = "take the doctor's next step; shows the plan first"
+        step = self._step
+        if step is None:
+            reason = "The doctor has no automatic step now. Press 3 to run the doctor."
+            return KeyBinding("f", "fix", do_nothing, about, reason, scope=KeyScope.OTHER_SELECTION)
+        return KeyBinding("f", "fix", partial(self.fix, step), about, self.console.refusal())
+
+    @property
+    def is_outdated(self) -> bool:
+        """A diagnosis in the background may be minutes old, and has not queried the fence devices."""
+        return True
+
+    async def check_again(self) -> Sequence[Finding]:
+        """Return the doctor's next step, so that no fix runs that the doctor would now put after another one."""
+        await self.workflow.doctor.diagnose()
+        guidance = self.workflow.doctor.guidance
+        return [guidance.finding] if guidance.finding is not None and guidance.is_automatic else []
+
+    async def after_fix(self, findings: Sequence[Finding]) -> None:
+        await self.workflow.doctor.verify_fix(findings)
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

@@ -10,14 +10,9 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, faint,
 from corotui.stack.facts.model import NodeFacts
 
 
-def identity(finding: Finding) -> tuple[str, str | None, str]:
-    """Return a value that identifies a finding even if the finding's text changes."""
-    return finding.code, finding.node, finding.place
-
-
 def find_selected(findings: Sequence[Finding], selected: object) -> Finding | None:
     """Return the selected finding, or None if it no longer exists or the selection is not a finding."""
-    return next((finding for finding in findings if identity(finding) == selected), None)
+    return next((finding for finding in findings if finding.key == selected), None)
 
 
 def alike_findings(findings: Sequence[Finding], finding: Finding) -> list[Finding]:
@@ -51,7 +46,7 @@ def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[s
             title = f"{remedy.title}, and likewise on the others" if also_on else remedy.title
             rows += context.text(title, first=StyledLine(("   fix: ", "accent")), indent=3)
         rows += _render_remedy(remedy, context)
-    return item(identity(finding), rows)
+    return item(finding.key, rows)
 
 
 def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
@@ -71,7 +66,7 @@ def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
     for remedy in finding.remedies:
         rows += context.text(remedy_title(remedy), first="  ")
         rows += _render_remedy(remedy, context)
-    return item(identity(finding), rows)
+    return item(finding.key, rows)
 
 
 def remedy_title(remedy: Remedy) -> str:

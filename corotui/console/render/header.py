@@ -28,6 +28,10 @@ from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 
 _SEPARATOR = " · "
+_DIAGNOSED = {
+    HealthKind.SERVICE_DOWN: "clients cannot use {names}",
+    HealthKind.UNKNOWN: "clients may be unable to use {names}",
+}
 _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
     FencingStage.UNREAD: ("fencing unknown", "needs"),
     FencingStage.NO_DEVICES: ("no fencing", "needs"),
@@ -57,7 +61,8 @@ def render_header(
     overview = overview or make_overview(ring)
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
-    if not stale and not overview.troubles and state.reboot is None and state.running_test is None:
+    troubles: Sequence[Trouble] = (*_diagnosed_troubles(state, overview), *overview.troubles)
+    if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
         rights.insert(0, StyledLine(_describe_services(overview), rights[0]))
@@ -65,7 +70,6 @@ def render_header(
             left = StyledLine(" ", name, health)
         right = next((right for right in rights if left.width + right.width < context.width), rights[-1])
         return spread(left, right, context.width)
-    troubles: Sequence[Trouble] = overview.troubles
     facts = [stale] if stale else []
     if state.reboot is not None:
         troubles = without_planned(troubles, state.reboot)
@@ -81,6 +85,16 @@ def render_header(
                 return spread(left, right, context.width).styled(style)
     left = next((left for left in lefts if left.width <= context.width), lefts[-1])
     return left.pad(context.width).styled(style)
+
+
+def _diagnosed_troubles(state: WorkflowState, overview: Overview) -> list[Trouble]:
+    """Return the started services that clients cannot use. The doctor can know that without a probe."""
+    diagnosis = state.current_diagnosis
+    if diagnosis is None or diagnosis.health is None:
+        return []
+    started = {row.name for row in overview.rows if row.state in (ServiceState.UP, ServiceState.DEGRADED)}
+    outages = [item for item in diagnosis.health.problems if item.kind in _DIAGNOSED and item.subject in started]
+    return [Trouble(item.kind, (item.subject,), text=_DIAGNOSED[item.kind]) for item in outages]
 
 
 def known_fencing(state: WorkflowState, overview: Overview, now: float) -> FencingStage:
@@ -169,8 +183,8 @@ def _describe_unchecked(ring: Ring) -> str:
 
 
 def _describe_services(overview: Overview) -> str:
-    up = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
-    return f"{format_count(len(up), 'service')} up{_SEPARATOR}" if up else ""
+    started = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
+    return f"{format_count(len(started), 'service')} started{_SEPARATOR}" if started else ""
 
 
 def _describe_setup(state: WorkflowState) -> StyledLine:

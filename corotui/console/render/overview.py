@@ -21,6 +21,7 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
+from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
@@ -33,6 +34,7 @@ HEALTHY_NODES: Final = object()
 SERVICES_STALE_AFTER: Final = 25.0
 """Seconds after which the state of the services counts as stale. A quiet cluster is queried every 10 s."""
 
+_MAX_CAUSE_LINES = 3
 _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
 
 
@@ -42,8 +44,13 @@ def stale_services_time(ring: Ring, now: float) -> float | None:
     return min(times) if times and now - min(times) > SERVICES_STALE_AFTER else None
 
 
-def render_problems(ring: Ring, overview: Overview, context: RenderContext, most: int) -> list[Row]:
-    """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known."""
+def render_problems(
+    ring: Ring, overview: Overview, context: RenderContext, most: int, causes: Sequence[Row] = ()
+) -> list[Row]:
+    """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known.
+
+    The rows of diagnosed `causes` take the place of the findings.
+    """
     rows: list[Row] = []
     responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
     if responded_at and context.now - responded_at >= STALE_AFTER:
@@ -54,13 +61,7 @@ def render_problems(ring: Ring, overview: Overview, context: RenderContext, most
         rows += context.text(text, style="needs", first=mark("old"))
     if failover := describe_failover(ring, context.now):
         rows += context.text(failover, style="strong", first=mark("running"))
-    findings = sorted((finding for finding in ring.findings if finding.severity in _STYLES), key=_urgency)
-    for finding in findings[:most]:
-        line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
-        rows.append(Row(line.truncate(context.width)))
-    if len(findings) > most:
-        more = faint(f"  +{len(findings) - most} more")
-        rows[-1] = Row(StyledLine(rows[-1].line.truncate(context.width - more.width), more))
+    rows += causes or _render_findings(ring, context, most)
     if are_services_unread(ring) and ring.any_reachable:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if not rows and ring.stability is not None and ring.stability.losses:
@@ -68,6 +69,55 @@ def render_problems(ring: Ring, overview: Overview, context: RenderContext, most
     if not rows and not overview.troubles:
         rows += context.text("Nothing has failed.", first=mark("done"))
     return rows
+
+
+def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]:
+    findings = sorted((finding for finding in ring.findings if finding.severity in _STYLES), key=_urgency)
+    return _render_headlines(findings, context, most)
+
+
+def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
+    rows = []
+    for finding in findings[:most]:
+        line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
+        rows.append(Row(line.truncate(context.width)))
+    if len(findings) > most:
+        more = faint(f"  +{len(findings) - most} more")
+        rows[-1] = Row(StyledLine(rows[-1].line.truncate(context.width - more.width), more))
+    return rows
+
+
+def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *, offers_fix: bool) -> list[Row]:
+    """Return the `most` worst problems and the next step of a current diagnosis; nothing if it has no problem."""
+    if not diagnosis.problems:
+        return []
+    first, *others = diagnosis.problems
+    rows = _render_cause(first, first.what, context)
+    rows += _render_headlines(others, context, max(1, most - 1))
+    guidance = diagnosis.guidance
+    if guidance.outage:
+        rows.append(Row(StyledLine("  ", guidance.outage).truncate(context.width)))
+    keys = "Press f for the fix, or 3 for the evidence." if offers_fix else "Press 3 for the details."
+    if guidance.title:
+        rows += context.text(f"{guidance.title}. {keys}", first=StyledLine(("  Next step: ", "accent")), indent=2)
+    elif diagnosis.is_complete:
+        rows += context.text(keys, first=StyledLine("  "))
+    return rows
+
+
+def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderContext, most: int) -> list[Row]:
+    """Return the first cause of a diagnosis whose symptoms have changed, with its time, above the present findings."""
+    findings = _render_findings(ring, context, max(1, most - 1))
+    if not diagnosis.problems or not findings:
+        return []
+    first = diagnosis.problems[0]
+    return [*_render_cause(first, f"At {format_clock(diagnosis.at)}: {first.what}", context), *findings]
+
+
+def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:
+    if not finding.certain:
+        text += " (likely)"
+    return context.text(text, style=_STYLES[finding.severity], first=mark(finding.severity))[:_MAX_CAUSE_LINES]
 
 
 def render_stability(ring: Ring, context: RenderContext) -> list[Row]:

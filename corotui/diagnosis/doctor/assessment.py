@@ -3,17 +3,17 @@
 The method is that of `svcs -x` on illumos, which follows unmet dependencies to their roots and reports only those.
 
 1. Each finding is about a subject: a part of the cluster on some nodes. `parts.py` has the part for each code. A check
-   that knows more sets `Finding.about`, and may name further subjects in `Finding.breaks`.
+   that knows more sets `Finding.about` and `Finding.links`, and may name further subjects in `Finding.breaks`.
 2. `_DEPENDENTS` says which parts fail with each part, on the same node.
-3. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A finding
-   that its check has marked as a risk breaks nothing, and a warning has not cost any node its membership.
+3. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A dormant
+   finding breaks nothing, a fault of one link nothing on another link, and a warning has cost no node its membership.
 4. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
    a risk.
 5. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
-   must know of it or act on it: a split, the loss of quorum, a fencing and an incident.
+   must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident.
 6. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
 
-No check hides or sorts another check's findings.
+No check sorts. A check that concludes by elimination, such as `silent-drop`, skips the nodes with a known cause.
 """
 
 from __future__ import annotations
@@ -22,12 +22,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 
-from corotui.cluster.finding import CauseLink, Finding, Severity
+from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, subjects_on
 from corotui.diagnosis.doctor.context import affected_nodes
 from corotui.diagnosis.doctor.parts import part_of
+from corotui.monitor.health import Health, HealthKind, HealthProblem
 
-_OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, Part.RESOURCE, Part.DATA, Part.OPERATION)
+_OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, Part.RESOURCE, Part.SERVICE, Part.DATA, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
     Part.NODE: tuple(part for part in Part if part is not Part.NODE and part not in _OUTLAST_A_BOOT),
     Part.MACHINE: (Part.LINK,),
@@ -58,6 +59,7 @@ _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
     Part.DELIVERY: (Part.LINK, Part.RETRANSMITS, Part.UNITY),
     Part.LINK: (Part.MEMBERSHIP,),
     Part.MEMBERSHIP: (Part.AGREEMENT, Part.QUORUM, Part.FENCING),
+    Part.UNITY: (Part.SERVICE,),
     Part.VOTES: (Part.QUORUM,),
     Part.QNETD: (Part.DEVICE_VOTE,),
     Part.QDEVICE: (Part.DEVICE_VOTE,),
@@ -80,11 +82,11 @@ _SYMPTOMS = frozenset(
         *_OF_PACEMAKER,
         *(Part.MACHINE, Part.ACCESS, Part.LOAD, Part.SCHEDULING, Part.RESTARTS, Part.COROSYNC),
         *(Part.MEMBERSHIP, Part.AGREEMENT, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE, Part.PMXCFS),
-        *(Part.RECOVERY, Part.DATA, Part.OPERATION),
+        *(Part.RECOVERY, Part.SERVICE, Part.DATA, Part.OPERATION),
     }
 )
 """The parts whose failure is itself something that does not work. The other parts are only settings."""
-_STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING})
+_STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING, Part.SERVICE})
 _ROLE_ORDER = (Role.PROBLEM, Role.EFFECT, Role.RISK, Role.PAST)
 
 
@@ -107,7 +109,7 @@ def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
             assessed.append(_as_root(finding, explained.get(index, ())))
             has_new_error |= assessed[-1].severity is not finding.severity
         elif finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
-            assessed.append(replace(finding, role=Role.EFFECT, cause=CauseLink(root.code, root.node, root.place)))
+            assessed.append(replace(finding, role=Role.EFFECT, cause=root.key))
     if has_new_error:  # a warning that has become an error can explain more
         return assess_findings(assessed)
     return sorted(assessed, key=_position)
@@ -115,7 +117,30 @@ def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
 
 def explains(cause: Finding, effect: Finding) -> bool:
     """True if the subject of `effect` is among those that `cause` breaks."""
-    return _breaks_subject(_broken_by(_with_subjects(cause)), _with_subjects(effect))
+    return _share_link(cause, effect) and _breaks_subject(_broken_by(_with_subjects(cause)), _with_subjects(effect))
+
+
+def with_outages(health: Health, findings: Iterable[Finding]) -> Health:
+    """Return the health with the services that Pacemaker has started, but that the findings keep from their clients."""
+    problems = list(health.problems)
+    for finding in filter(_is_active, findings):
+        for subject in (*finding.about, *finding.breaks):
+            if subject.part is not Part.SERVICE:
+                continue
+            name = subject.node
+            if finding.severity is Severity.ERROR:
+                problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"clients cannot use {name}"))
+            else:
+                problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"clients may be unable to use {name}"))
+    return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))
+
+
+def _is_active(finding: Finding) -> bool:
+    return finding.severity in (Severity.ERROR, Severity.WARNING) and not (finding.is_dormant or finding.is_past)
+
+
+def _share_link(first: Finding, second: Finding) -> bool:
+    return not first.links or not second.links or not set(first.links).isdisjoint(second.links)
 
 
 def _with_subjects(finding: Finding) -> Finding:
@@ -147,6 +172,8 @@ def _find_roots(findings: Sequence[Finding]) -> list[int]:
     # The later of two findings that explain each other is linked first, so that the earlier one remains.
     for index in reversed(range(len(findings))):
         for candidate in candidates.get(_part(findings[index]), ()):
+            if not _share_link(findings[candidate], findings[index]):
+                continue
             if _breaks_subject(broken[candidate], findings[index]) and root_of(candidate) != index:
                 causes[index] = candidate
                 break
@@ -157,8 +184,7 @@ def _broken_by(finding: Finding) -> dict[Part, set[str]]:
     """Return the nodes on which a finding breaks each part. "" stands for all nodes."""
     subjects = list(finding.breaks)
     origins = [] if finding.is_past else list(finding.breaks)
-    is_active = finding.severity in (Severity.ERROR, Severity.WARNING) and not (finding.is_dormant or finding.is_past)
-    if is_active:
+    if _is_active(finding):
         subjects += [subject for subject in finding.about if subject.part in _SINGLE]
         origins += finding.about
     for origin in origins:
@@ -206,8 +232,7 @@ def _as_root(finding: Finding, explained: Sequence[Finding]) -> Finding:
 
 
 def _is_symptom(finding: Finding) -> bool:
-    is_current = not (finding.is_dormant or finding.is_past)
-    return is_current and finding.severity in (Severity.ERROR, Severity.WARNING) and _part(finding) in _SYMPTOMS
+    return _is_active(finding) and _part(finding) in _SYMPTOMS
 
 
 def _position(finding: Finding) -> tuple[object, ...]:
@@ -228,7 +253,7 @@ def _layer(part: Part) -> int:
     # A failed fencing is a fault of its own, and the reason why a lost node takes services down.
     if part in (Part.RECOVERY, Part.DIRECTORY):
         return 0
-    if part in _OF_PACEMAKER:
+    if part in _OF_PACEMAKER or part is Part.SERVICE:
         return 2
     if part is Part.DATA:
         return 3

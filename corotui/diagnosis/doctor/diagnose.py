@@ -185,6 +185,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     pacemaker.pacemaker_problems,
     client_ports.closed_ports,
     client_ports.unused_addresses,
+    client_ports.failed_probes,
     # Proxmox VE.
     proxmox.other_faults,
     # Problems that do not affect the cluster yet.
@@ -329,6 +330,7 @@ def _merged(group: Sequence[Finding]) -> Finding:
         node=None,
         about=tuple(subject for finding in group for subject in finding.about),
         breaks=tuple(subject for finding in group for subject in finding.breaks),
+        links=first.links if all(finding.links == first.links for finding in others) else (),
         what=f"{first.what.rstrip('.')}. The same applies to {format_list(names, most=MAX_LISTED)}.",
         place=first.place if all(finding.place == first.place for finding in others) else "",
         evidence=tuple(item for finding in group for item in finding.evidence[:per_node])[:_MAX_EVIDENCE],

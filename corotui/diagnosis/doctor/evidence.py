@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.loaded_files import LoadedFiles
 from corotui.diagnosis.doctor.network_state import NetworkState
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.monitor.liveness import LifeProbes
-from corotui.monitor.model import NodeView
+from corotui.monitor.model import ClientAttempt, NodeView
 from corotui.monitor.node_report import KnetCounters, NodeReport
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
@@ -121,6 +121,8 @@ class NodeEvidence:
     """Pacemaker's configuration and failures, on the node that has `pacemaker`."""
     scheduler_output: SchedulerOutput | None = None
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
+    clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
+    """The probes of the started services, by service, on the node that has `pacemaker`."""
     pacemaker_host: PacemakerHost | None = None
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
     stored: tuple[StoredData, ...] = ()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from enum import Enum, auto
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import (
@@ -41,6 +42,7 @@ from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_cha
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
+from corotui.monitor.service_probes import try_services
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.query import fetch_cib
@@ -53,6 +55,16 @@ _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss fro
 _MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
 _MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
 _POWER_LIMIT = 4.0  # seconds for a fence device; the fix waits longer
+
+
+class Agents(Enum):
+    """Which agents an examination may run."""
+
+    NONE = auto()
+    FENCE = auto()
+    """The read-only actions of fence agents."""
+    ALL = auto()
+    """Also the monitor actions of the resources that Pacemaker does not monitor, and each `probe_command`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +93,7 @@ async def examine(
     baseline: Baseline | None = None,
     is_conf_from_node: bool = False,
     ssh_optional: Sequence[str] = (),
-    runs_agents: bool = False,
+    agents: Agents = Agents.FENCE,
     query_qnetd: QnetdQuery | None = None,
     read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
     early: Callable[[Examination], None] = _ignore,
@@ -102,13 +114,14 @@ async def examine(
     compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
     members.
 
-    `runs_agents` allows the monitor actions of the resources that Pacemaker does not monitor. `query_qnetd` is
-    called after the preliminary result.
+    `query_qnetd` is called after the preliminary result.
 
     If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
     cluster is then diagnosed as the nodes define it, without the removed nodes.
     """
     names = names_from_conf(conf, cluster.nodes)
+    runs_agents = agents is Agents.ALL
+    power_limit = None if agents is Agents.NONE else _POWER_LIMIT
 
     async def evaluate(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         """Diagnose in a worker thread, because a large cluster would block the event loop."""
@@ -148,9 +161,10 @@ async def examine(
             started = None  # its answer is seconds old by now
         nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents, started=started)
         nodes = await _with_stored_data(shells, context, nodes)
+        nodes = await _with_clients(nodes, cluster, runs_commands=runs_agents)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
-        nodes = await _with_life_probes(shells, context, await _with_layouts(shells, context), query_qnetd)
+        nodes = await _with_life_probes(shells, context, await _with_layouts(shells, context), query_qnetd, power_limit)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         open_cases = [subject for subject in subjects(context, findings) if subject and subject.can_be_compared]
@@ -191,6 +205,17 @@ async def _with_stored_data(
     return tuple(completed)
 
 
+async def _with_clients(
+    nodes: tuple[NodeEvidence, ...], cluster: Cluster, *, runs_commands: bool
+) -> tuple[NodeEvidence, ...]:
+    """Return the evidence with the results of the services' probes. Without any, return `nodes` itself."""
+    state = next((node.pacemaker for node in nodes if node.pacemaker), None)
+    attempts = await try_services(state, cluster.services, runs_commands=runs_commands)
+    if not attempts:
+        return nodes
+    return tuple(replace(node, clients=attempts) if node.pacemaker is state else node for node in nodes)
+
+
 async def _with_layouts(shells: Shells, context: DiagnosisContext) -> tuple[NodeEvidence, ...]:
     """Return the evidence with the layout of both directories of each copy. Without a copy, return the same nodes."""
     wanted: set[tuple[Database, str]] = set()
@@ -214,7 +239,11 @@ async def _with_layouts(shells: Shells, context: DiagnosisContext) -> tuple[Node
 
 
 async def _with_life_probes(
-    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...], query_qnetd: QnetdQuery | None
+    shells: Shells,
+    context: DiagnosisContext,
+    nodes: tuple[NodeEvidence, ...],
+    query_qnetd: QnetdQuery | None,
+    power_limit: float | None,
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence with the probes of the nodes that the cluster waits for. Without any, return `nodes`."""
     missing = awaited_nodes(context)
@@ -230,7 +259,7 @@ async def _with_life_probes(
             return None
         return await query_qnetd_of(context.ring.nodes, query_qnetd)
 
-    probes, qnetd = await asyncio.gather(probe_missing(addresses, shells, names, state, _POWER_LIMIT), query_host())
+    probes, qnetd = await asyncio.gather(probe_missing(addresses, shells, names, state, power_limit), query_host())
     first = next(node for node in nodes if node.is_running)
     completed = []
     for node in nodes:

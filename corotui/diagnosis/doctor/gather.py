@@ -126,7 +126,9 @@ async def sample_again(
     sampled_at = {node.name: node.view.taken_at for node in nodes if node.reachable and not node.view.hung}
     await sleep(max(0.0, max(sampled_at.values(), default=0.0) + after - time.time()))
     reports = (await on_nodes(shells.for_nodes(sampled_at), _fetch_with_timeout)).ok
-    return _with_views((_with_report(node, reports.get(node.name)) for node in nodes), names)
+    # The pings to a daemon that has started meanwhile went unanswered until then, which is not packet loss.
+    starts_over = any(_has_restarted(node, reports.get(node.name)) for node in nodes)
+    return _with_views((_with_report(node, reports.get(node.name), starts_over=starts_over) for node in nodes), names)
 
 
 async def _fetch_with_timeout(shell: Shell) -> NodeReport | None:
@@ -137,12 +139,18 @@ async def _fetch_with_timeout(shell: Shell) -> NodeReport | None:
         return None
 
 
-def _with_report(node: NodeEvidence, report: NodeReport | None) -> NodeEvidence:
+def _has_restarted(node: NodeEvidence, report: NodeReport | None) -> bool:
+    if report is None or node.report is None:
+        return False
+    return _counters_were_reset(node.counters, knet_counters(report.stats))
+
+
+def _with_report(node: NodeEvidence, report: NodeReport | None, *, starts_over: bool) -> NodeEvidence:
     """Add another sample to a node's evidence. `report` is None if the node did not respond."""
     if report is None or node.report is None:
         return node
     later = knet_counters(report.stats)
-    if _counters_were_reset(node.counters, later):
+    if starts_over:
         return replace(node, report=report, counters=later, counters_later=None, seconds_between=0.0)
     return replace(
         node,

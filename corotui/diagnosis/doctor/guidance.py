@@ -1,12 +1,20 @@
-"""The outage and the next step, as both interfaces show them."""
+"""The result of a diagnosis, with the outage and the next step, as all views show it."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Finding, PacemakerChange, Remedy
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Role
+from corotui.monitor.health import Health
+from corotui.monitor.model import Ring
+from corotui.monitor.symptoms import Symptoms, symptoms_of
+
+if TYPE_CHECKING:  # the console opens sooner without the doctor
+    from corotui.diagnosis.doctor.evidence import NodeEvidence
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,3 +70,32 @@ class Guidance:
 
 
 NO_GUIDANCE = Guidance()
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """What the doctor has concluded about the live cluster."""
+
+    at: float
+    """When the diagnosis began, in Unix seconds."""
+    symptoms: Symptoms
+    """What the monitor saw at that time."""
+    findings: tuple[Finding, ...] = ()
+    evidence: tuple[NodeEvidence, ...] = ()
+    conf: bytes | None = None
+    """The corosync.conf that the nodes were compared with."""
+    is_complete: bool = False
+    """False for a preliminary result, which has no health and no guidance."""
+    health: Health | None = None
+    guidance: Guidance = NO_GUIDANCE
+
+    def is_about(self, ring: Ring) -> bool:
+        """True if the cluster has the symptoms with which the diagnosis began."""
+        return self.symptoms == symptoms_of(ring)
+
+    @property
+    def problems(self) -> list[Finding]:
+        """The causes, and the symptoms without a known cause. That of the next step comes first."""
+        urgent = [finding for finding in self.findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
+        problems = [finding for finding in urgent if finding.role is Role.PROBLEM]
+        return self.guidance.in_order(problems)

@@ -44,9 +44,12 @@ async def probe_missing(
     shells: Shells,
     pacemaker_names: Mapping[str, str],
     state: Pacemaker | None,
-    power_limit: float,
+    power_limit: float | None,
 ) -> dict[str, LifeProbes]:
-    """Return the probes of each node in `addresses`. `power_limit` is the time for a fence device, in seconds."""
+    """Return the probes of each node in `addresses`.
+
+    `power_limit` is the time for a fence device, in seconds. With None, no fence agent runs.
+    """
     askers = shells.for_nodes(name for name in shells.ok if name not in addresses)
     names = {name: name for name in addresses} | dict(pacemaker_names)
     logins, answered, probes = await asyncio.gather(
@@ -86,7 +89,7 @@ async def _ping(askers: Shells, addresses: Sequence[str]) -> set[str] | Unread:
 
 
 async def _probe_through_pacemaker(
-    missing: Sequence[str], askers: Shells, names: Mapping[str, str], state: Pacemaker | None, power_limit: float
+    missing: Sequence[str], askers: Shells, names: Mapping[str, str], state: Pacemaker | None, power_limit: float | None
 ) -> dict[str, LifeProbes]:
     """Return what the fence devices and the replicated services of Pacemaker's configuration show."""
     if state is None or state.standing is PacemakerStatus.UNUSED:
@@ -105,7 +108,11 @@ async def _probe_through_pacemaker(
     probes = {}
     for name, power in zip(missing, powers, strict=True):
         replicating = [replication.resource.name for replication in replications if replication.reaches(names[name])]
-        probes[name] = LifeProbes(power=power, replicating=next(iter(replicating), ""), unread=unread)
+        found = LifeProbes(replicating=next(iter(replicating), ""), unread=unread)
+        if isinstance(power, Unread):
+            probes[name] = replace(found, unread=(*unread, power))
+        else:
+            probes[name] = replace(found, power=power)
     return probes
 
 
@@ -118,11 +125,13 @@ async def _fetch_any_cib(askers: Shells, preferred: str) -> CibCopy | Unread:
 
 
 async def _query_power(
-    name: str, askers: Shells, names: Mapping[str, str], state: Pacemaker, cib: CibCopy, limit: float
-) -> dict[str, PowerAnswer]:
+    name: str, askers: Shells, names: Mapping[str, str], state: Pacemaker, cib: CibCopy, limit: float | None
+) -> dict[str, PowerAnswer] | Unread:
     # `status` of fence_sbd and fence_scsi answers "on" for a clear slot or a registered key, also after a power cut.
     devices = [device for device in configured_devices(cib, state) if device.settings.config.switches_power]
     answers = {device.name: PowerAnswer.NONE for device in devices if device.settings.config.lists(names[name])}
+    if limit is None:
+        return Unread("its fence device has not been queried yet") if answers else {}
     cells = await query_one_target(askers, names, devices, cib.config, name, limit)
     answers |= {cell.device: PowerAnswer.OFF for cell in cells if cell.state is PowerState.OFF}
     # If the nodes get different answers, "on" wins.

@@ -4,27 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import math
-import os
-import re
-import signal
 import time
 from bisect import bisect_left, bisect_right
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from heapq import nlargest
 from itertools import pairwise
 
 from corotui.classes import dataclass
-from corotui.cluster.model import HOST_AND_PORT_FORM, ServiceChecks, split_host_and_port
-from corotui.cluster.phrasing import excerpt, format_clock, format_list
-from corotui.cluster.suggestions import verbatim
-from corotui.cluster.text import bounded_text, one_line
+from corotui.cluster.model import ClientProbe
+from corotui.cluster.phrasing import format_clock
 from corotui.engine.observe.waits import cancel
 from corotui.engine.outcome import Outcome
-from corotui.engine.requests import ClientProbe
-from corotui.errors import RefusedError, UsageError
-from corotui.patterns import regex
+from corotui.errors import RefusedError
+from corotui.monitor import client_probe
+from corotui.monitor.client_probe import describe_probe
 from corotui.ssh import fanout
 
 INTERVAL = 0.2
@@ -33,18 +28,9 @@ BASELINE_LIMIT = 10.0
 """Seconds within which the probe must succeed before a change."""
 CLIENT_LIMIT = 60.0
 """Seconds for which the probe may still fail after the services have recovered."""
-_CONNECT_LIMIT = 2.0
-_COMMAND_LIMIT = 3.0
-_CANCEL_LIMIT = 1.0
 _STALL = 2.0
 """A pause of this many seconds between two successes is an outage even if no attempt has failed."""
-_MAX_TEXT = 200  # characters
-_MAX_COMMAND = 500  # characters
 _MAX_OUTAGES = 1_000
-_SHELL_TOKEN = regex(r"""(?P<word>(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\;&|()<>`#])+)|[^ \t]""", re.DOTALL)
-_PROGRAM = regex(r"[\w./~+-]+")
-_KNOWN_CLIENT = regex(r"(?:[\w./-]*/)?(?:psql|pg_isready|mysql|mysqladmin|mariadb|(?:redis|valkey)-cli|nc|ping)")
-"""The programs whose ways to take a password `redact` knows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,57 +56,6 @@ class ProbeResult:
     @property
     def is_failing(self) -> bool:
         return bool(self.outages) and self.outages[-1][1] == self.until
-
-
-def probe_of(address: str | None, command: str | None) -> ClientProbe | None:
-    """Return the probe that the operator has given, if any. Raises UsageError."""
-    if address is not None:
-        return parse_address(address)
-    return ClientProbe(command=command) if command else None
-
-
-def parse_address(text: str) -> ClientProbe:
-    """Parse HOST:PORT, with an IPv6 address in brackets. Raises UsageError."""
-    address = split_host_and_port(text)
-    if address is None:
-        raise UsageError(f"The probe {HOST_AND_PORT_FORM}, but is {excerpt(text, 80)!r}.", changed="")
-    return ClientProbe(*address)
-
-
-def configured_probe(services: Iterable[ServiceChecks]) -> ClientProbe | None:
-    """Return one probe for all of these services, or None if cluster.toml gives them none."""
-    probes = [probe for item in services if (probe := probe_of(item.probe or None, item.probe_command))]
-    return replace(probes[0], others=tuple(probes[1:])) if probes else None
-
-
-def describe_probe(probe: ClientProbe | None) -> str:
-    """Return the probe for a message, the journal and the report, without secrets. Return "" for no probe."""
-    if probe is None:
-        return ""
-    if probe.others:
-        return format_list([describe_probe(item) for item in (replace(probe, others=()), *probe.others)])
-    if probe.command:
-        return verbatim(excerpt(_public_part(probe.command), _MAX_COMMAND))
-    return f"TCP port {probe.port} of {probe.host}"
-
-
-def _public_part(command: str) -> str:
-    """Return the first program, and each known client with its arguments. Any other word may be a password."""
-    shown: list[str] = []
-    is_start = True
-    is_known = False
-    for token in _SHELL_TOKEN.finditer(command.replace("\\\n", "").strip()):
-        word = token[0]
-        if not token["word"] or word.lower() == "auth":  # a command of Redis
-            is_known = False
-        elif _KNOWN_CLIENT.fullmatch(word):
-            is_known = True
-        if is_known or (is_start and _PROGRAM.fullmatch(word)):
-            shown.append(word)
-        elif shown[-1:] != ["…"]:
-            shown.append("…")
-        is_start = is_start and "=" in word
-    return " ".join(shown)
 
 
 def probe_sentences(probe: ClientProbe | None) -> tuple[str, ...]:
@@ -184,7 +119,6 @@ class Prober:
 
     def __init__(self, probe: ClientProbe) -> None:
         self._probe = probe
-        self._others = [Prober(other) for other in probe.others]
         self._began = time.time()
         self.attempts: list[ProbeAttempt] = []
 
@@ -226,83 +160,5 @@ class Prober:
 
     async def _attempt(self) -> None:
         began = time.time()
-        errors = await asyncio.gather(*(prober.use_service() for prober in (self, *self._others)))
+        errors = await asyncio.gather(*map(client_probe.use_service, (self._probe, *self._probe.others)))
         self.attempts.append(ProbeAttempt(began, time.time(), next(filter(None, errors), "")))
-
-    async def use_service(self) -> str:
-        """Make one attempt without the other probes, and return its error or ""."""
-        limit = _COMMAND_LIMIT if self._probe.command else _CONNECT_LIMIT
-        try:
-            async with asyncio.timeout(limit):
-                error = await (self._run_command() if self._probe.command else self._connect())
-        except TimeoutError:
-            error = f"timed out after {limit:.0f} s"
-        except (OSError, UnicodeError) as failure:
-            error = _describe_failure(failure)
-        return error
-
-    async def _connect(self) -> str:
-        _, writer = await asyncio.open_connection(self._probe.host, self._probe.port)
-        writer.close()
-        return ""
-
-    async def _run_command(self) -> str:
-        # The command is passed on stdin, so that `ps` does not show it. Its own session keeps Ctrl+C away from it.
-        process = await asyncio.create_subprocess_exec(
-            "sh",
-            "-c",
-            'eval "$(cat)"',
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.DEVNULL,
-            stderr=asyncio.subprocess.PIPE,
-            start_new_session=True,
-            preexec_fn=_restore_interrupt if signal.getsignal(signal.SIGINT) is signal.SIG_IGN else None,
-        )
-        assert process.stdin is not None
-        assert process.stderr is not None
-        try:
-            process.stdin.write(self._probe.command.encode())
-            process.stdin.close()
-            output = await process.stderr.read(_MAX_TEXT)
-            await _discard(process.stderr)
-            code = await process.wait()
-        except BaseException:
-            await _end(process)
-            raise
-        reason = one_line(excerpt(bounded_text(output).strip(), _MAX_TEXT))
-        return f"exit status {code}: {reason}".rstrip(": ") if code else ""
-
-
-def _restore_interrupt() -> None:
-    """Let a command receive SIGINT. A script's background jobs ignore it, and their children inherit that."""
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-
-
-async def _discard(stream: asyncio.StreamReader) -> None:
-    """Read a stream to its end, which comes when the command and all of its children have exited."""
-    while await stream.read(1 << 16):
-        pass
-
-
-async def _end(process: asyncio.subprocess.Process) -> None:
-    """Interrupt a command, and then kill it.
-
-    On SIGINT, psql and mysql cancel their statement. If they are only killed, a commit that waits for a synchronous
-    standby keeps its connection, and the attempts soon take all connections of the server.
-    """
-    assert process.stderr is not None
-    try:
-        with suppress(ProcessLookupError, TimeoutError):
-            os.killpg(process.pid, signal.SIGINT)
-            async with asyncio.timeout(_CANCEL_LIMIT):
-                await _discard(process.stderr)
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        await process.wait()
-
-
-def _describe_failure(failure: OSError | UnicodeError) -> str:
-    if isinstance(failure, OSError) and failure.errno is not None and failure.errno > 0:
-        return os.strerror(failure.errno)
-    return one_line(str(failure), limit=_MAX_TEXT) or type(failure).__name__

@@ -24,6 +24,7 @@ _SENTENCES = {
     HealthKind.WRITES_BLOCKED: "writes to {names} hang",
     HealthKind.GUEST_DOWN: "{names} {is} down",
     HealthKind.UNKNOWN: "the state of {names} is unknown",
+    HealthKind.PROBE_FAILED: "the probe of {names} fails",
     HealthKind.MAINTENANCE: "maintenance mode is on",
     HealthKind.NO_SUCCESSOR: "{names} cannot fail over",
     HealthKind.DEVICE_FAILED: "{names} cannot fence",

@@ -25,12 +25,13 @@ from corotui.changes.failover_test.record import FailoverRecord
 from corotui.changes.failover_test.report import failover_report
 from corotui.changes.failover_test.result import describe_end
 from corotui.cluster.events import ignore_event
+from corotui.cluster.model import ClientProbe
 from corotui.diagnosis.review.model import FencingMethod, PredictedFencing
-from corotui.engine.observe.probe import Prober, describe_probe
+from corotui.engine.observe.probe import Prober
 from corotui.engine.record.report import ReportTable
 from corotui.engine.record.report_file import check_report_path, deliver_report
-from corotui.engine.requests import ClientProbe
 from corotui.errors import NodeUnreachableError, UsageError
+from corotui.monitor.client_probe import describe_probe
 from corotui.monitor.expected import ExpectedRing
 from corotui.ssh.fanout import Shells
 from tests.support.case_results import NODES, NOON, case_result

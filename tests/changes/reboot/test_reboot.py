@@ -16,6 +16,7 @@ from corotui.changes.reboot.report import reboot_report
 from corotui.changes.reboot.result import RebootEnd, describe_causes, describe_end
 from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.model import ClientProbe
 from corotui.directory.directory import Directory
 from corotui.engine.approve.conflicts import Intent, raise_conflicts
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
@@ -29,7 +30,6 @@ from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.engine.record.journal import Journal, RunState
 from corotui.engine.record.report_file import check_report_path, deliver_report
 from corotui.engine.record.unfinished import find_unfinished
-from corotui.engine.requests import ClientProbe
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.monitor.expected import ExpectedRing

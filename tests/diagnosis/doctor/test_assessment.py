@@ -15,9 +15,10 @@ from corotui.cluster.finding import Finding, Remedy, Severity, with_effects_fold
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.gather import gather, sample_again
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.parts import _PARTS
-from corotui.errors import HostKeyError, NodeUnreachableError
+from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
 from corotui.monitor.health import cluster_health
 from corotui.ssh.fanout import Shells
 from tests.support.recorded_evidence import CLUSTER, conf_of, cut_off, findings, no_sleep, remove_from_ring
@@ -152,13 +153,55 @@ async def test_risk_is_not_the_next_step_while_there_is_a_problem(nodes, role: R
     assert (step.finding is not None) == is_offered
 
 
-async def test_node_that_presents_another_host_key_is_not_advised_to_power_on_and_comes_last(nodes) -> None:
-    cut_off(nodes)
-    nodes["node3"].error = HostKeyError("the key has changed", node="node3", fingerprint="a", known_fingerprints="b")
+@pytest.mark.parametrize(
+    ("failure", "is_member", "is_running"),
+    [
+        (HostKeyError("the key has changed", node="node3", fingerprint="a", known_fingerprints="b"), False, True),
+        (AuthenticationError("refused", node="node3", stage="authenticate"), False, True),
+        (NodeUnreachableError("timed out", node="node3", stage="connect"), True, True),
+        (NodeUnreachableError("timed out", node="node3", stage="connect"), False, False),
+    ],
+)
+async def test_running_node_without_ssh_access_comes_last_and_is_not_advised_to_power_on(
+    nodes, failure, is_member: bool, is_running: bool
+) -> None:
+    if not is_member:
+        cut_off(nodes)
+    nodes["node3"].error = failure
     nodes["node2"].stopped()
-    stopped, access, *_ = await findings(nodes)
-    assert (stopped.code, access.code) == ("daemon-stopped", "node-unreachable")
-    assert len(access.remedies) == 1
+    by_code = {finding.code: finding for finding in await findings(nodes)}
+    order = [code for code in by_code if code in ("daemon-stopped", "node-unreachable")]
+    assert (order == ["daemon-stopped", "node-unreachable"]) == is_running
+    assert (len(by_code["node-unreachable"].remedies) == 1) == is_running
+
+
+async def test_member_whose_links_and_ssh_are_all_down_counts_as_lost(nodes) -> None:
+    nodes["node1"].disconnect("3")
+    nodes["node2"].disconnect("3")
+    nodes["node3"].error = NodeUnreachableError("timed out", node="node3", stage="connect")
+    lost, *_ = await findings(nodes)
+    assert (lost.code, lost.about) == ("node-unreachable", (Subject(Part.MACHINE, "node3"),))
+
+
+async def test_pings_to_a_daemon_that_starts_between_two_samples_are_not_packet_loss(nodes) -> None:
+    running = dict(nodes["node3"].ring)
+    later = {name: dict(node.ring) for name, node in nodes.items()}
+    remove_from_ring(nodes)
+    nodes["node3"].stopped(active="activating")
+    nodes["node1"].answered(node2=4, node3=1)
+    nodes["node2"].answered(node1=4, node3=1)
+    for name, node in nodes.items():
+        node.ring_later = running if name == "node3" else later[name]
+    names = {number: f"node{number}" for number in (1, 2, 3)}
+    first = await gather(Shells(nodes), cluster=CLUSTER, conf=None)
+    second = await sample_again(Shells(nodes), first, names, after=4, sleep=no_sleep)
+    assert [node.counters_later for node in second] == [None, None, None]
+
+
+def test_fault_of_one_link_does_not_explain_that_of_another() -> None:
+    interface = warning("interface-down", "a", links=(0,))
+    found = interface, warning("link-down", "a", links=(0,)), warning("packet-loss", "a", links=(1,))
+    assert outline(*found) == [("interface-down", "problem"), ("packet-loss", "problem")]
 
 
 def test_past_loss_of_a_node_does_not_hide_that_its_link_is_down_now() -> None:

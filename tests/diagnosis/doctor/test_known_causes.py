@@ -17,8 +17,6 @@ from tests.support.cases.scenarios import Course, Stack, scenario_of
 from tests.support.described_documents import assert_described
 
 PATHS = {int(path.name.partition(".")[0]): path for path in case_paths()}
-KNOWN_FAILURES = {56: ["views_agree"]}
-"""A firewall blocks the service's port on all nodes. `status` does not use the service's probe, and says healthy."""
 VARIED = (9, 15, 21, 25, 29, 31, 37, 39, 55)
 """Cases of each kind of cluster, for the tests that need several diagnoses of each."""
 NEW_NAMES = {"node1": "wolf", "node2": "kite", "node3": "bear", "node4": "newt", "node5": "crab"}
@@ -42,7 +40,7 @@ def test_diagnosis_matches_the_truth(seed: int) -> None:
     doctor = diagnosis(case)
     assert_described("doctor", doctor)
     result = grade(case, doctor, case.replay("status", "--json").document)
-    assert [name for name, has_passed in asdict(result).items() if not has_passed] == KNOWN_FAILURES.get(seed, [])
+    assert [name for name, has_passed in asdict(result).items() if not has_passed] == []
 
 
 @pytest.mark.parametrize("seed", VARIED)

@@ -19,6 +19,8 @@ import pytest
 
 from corotui import errors
 from corotui.cli import main as cli
+from corotui.cluster.model import ClientProbe
+from corotui.monitor import client_probe
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
@@ -27,6 +29,8 @@ from tests.support.simulation.clock import Clock, VirtualLoop
 from tests.support.vms.replay import query_name
 
 LOGIN = "login"
+CLIENT = "client"
+"""In place of a node: the operator's machine, which runs the probe of a service."""
 _SAMPLE = "sh ring"
 """This reply is never repeated, because its counters would seem to stand still."""
 _SENTINEL = re.compile(r"corotui-[0-9a-f]{16}")
@@ -90,7 +94,7 @@ def _text(output: bytes) -> str:
 def record(*words: str | Path) -> tuple[Answer, Conversation]:
     """Run a command on real nodes."""
     replies: list[NodeReply] = []
-    real_run, real_login = CommandShell.run, Connections.shell
+    real_run, real_login, real_use = CommandShell.run, Connections.shell, client_probe.use_service
 
     async def recorded(node: str, query: str, work: Awaitable[Any]) -> Any:
         index = len(replies)
@@ -116,10 +120,17 @@ def record(*words: str | Path) -> tuple[Answer, Conversation]:
     async def login(connections: Connections, name: str) -> Any:
         return await recorded(name, LOGIN, real_login(connections, name))
 
+    async def use_service(probe: ClientProbe) -> str:
+        began = time.monotonic()
+        error = await real_use(probe)
+        replies.append(NodeReply(CLIENT, "probe", round(time.monotonic() - began, 3), int(bool(error)), error))
+        return error
+
     began = time.time()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(CommandShell, "run", run)
         patch.setattr(Connections, "shell", login)
+        patch.setattr(client_probe, "use_service", use_service)
         answer = _run(words)
     return answer, Conversation(began, tuple(replies))
 
@@ -182,6 +193,13 @@ def replay(conversation: Conversation, *words: str | Path) -> Answer:
     async def login(_: Connections, name: str) -> _RecordedNode:
         return await nodes.setdefault(name, _RecordedNode(name, conversation.replies, unrecorded)).log_in()
 
+    async def use_service(_: ClientProbe) -> str:
+        client = nodes.setdefault(CLIENT, _RecordedNode(CLIENT, conversation.replies, unrecorded))
+        try:
+            return (await client.run("probe", timeout=2.0)).text
+        except errors.CommandTimeoutError:
+            return "timed out after 2 s"
+
     async def known_keys(host: str, _: object) -> SimpleNamespace:
         return SimpleNamespace(lines=("a key",) if host in names else ())
 
@@ -198,6 +216,7 @@ def replay(conversation: Conversation, *words: str | Path) -> Answer:
         patch.setattr(time, "clock_gettime", lambda _: clock.now)
         patch.setattr(asyncio, "run", run_loop)
         patch.setattr(Connections, "shell", login)
+        patch.setattr(client_probe, "use_service", use_service)
         patch.setattr(qnetd_host, "resolve_target", AsyncMock(side_effect=lambda host, *_: host))
         patch.setattr(qnetd_host, "known_keys", known_keys)
         patch.setattr(cli, "report_internal_error", crash)

@@ -1,21 +1,44 @@
-"""Compares the ports on which a service listens with its addresses, and with the firewall of each node."""
+"""Checks whether clients can use a started service: its probe, its ports and addresses, and the nodes' firewalls."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.listeners import TcpListener
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.monitor.model import ClientAttempt
+from corotui.monitor.service_probes import probe_findings
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import DependencyKind
+
+
+def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
+    """`service-probe-failed`, as an error. `status` only warns, because it cannot look for the cause."""
+    for finding in probe_findings(_attempts(context)):
+        yield replace(finding, severity=Severity.ERROR)
+
+
+def _attempts(context: DiagnosisContext) -> dict[str, ClientAttempt]:
+    return {service: attempt for node in context.nodes for service, attempt in node.clients.items()}
+
+
+def _as_outage(context: DiagnosisContext, finding: Finding, service: str) -> Finding:
+    """Return a finding that keeps clients from a service, or a risk if the service's probe shows that it does not."""
+    attempt = _attempts(context).get(service)
+    if attempt is not None and not attempt.error:
+        why = f"The probe of {service} succeeds, so this affects only the clients that connect in another way."
+        return replace(finding, severity=Severity.WARNING, why=why, is_dormant=True)
+    return replace(finding, breaks=(Subject(Part.SERVICE, service),))
 
 
 def closed_ports(context: DiagnosisContext) -> Iterator[Finding]:
@@ -36,11 +59,11 @@ def closed_ports(context: DiagnosisContext) -> Iterator[Finding]:
                 able = [nodes[name] for name in _able_nodes(view, resource) if name in nodes]
                 rules = [rule for node in able if (rule := _dropping_rule(node, hosts, port))]
                 if len(rules) == len(able):
-                    everywhere.append(_finding(resource, port, rules, hosts, is_everywhere=True))
+                    everywhere.append(_finding(context, service.name, resource, port, rules, hosts))
                     continue
                 has_open_port = True
                 if rules:
-                    yield _finding(resource, port, rules, hosts, is_everywhere=False)
+                    yield _finding(context, service.name, resource, port, rules, hosts)
         if not has_open_port and any(traits_of(resource.agent).is_address for resource in service.resources):
             yield from everywhere[:1]
 
@@ -66,7 +89,8 @@ def unused_addresses(context: DiagnosisContext) -> Iterator[Finding]:
             continue
         for name, own in sockets.items():
             if _belongs_to_address(view, view.members(name)[0], address):
-                yield _unused_address(name, address, *own[0])
+                finding = _unused_address(name, address, *own[0])
+                yield _as_outage(context, finding, view.state.service_of(address).name)
                 break
 
 
@@ -119,7 +143,12 @@ def _dropping_rule(node: NodeEvidence, hosts: Sequence[NodeEvidence], port: int)
 
 
 def _finding(
-    resource: Resource, port: int, rules: Sequence[Evidence], hosts: Sequence[NodeEvidence], *, is_everywhere: bool
+    context: DiagnosisContext,
+    service: str,
+    resource: Resource,
+    port: int,
+    rules: Sequence[Evidence],
+    hosts: Sequence[NodeEvidence],
 ) -> Finding:
     closed = [rule.node or "" for rule in rules]
     names = format_list(closed, most=4)
@@ -128,11 +157,12 @@ def _finding(
     if serving:
         why = f"Clients cannot connect to that port on {format_list(serving, most=4)}, where the resource is running."
     manual = f"Allow it for the clients in {rules[0].source}, and make the rule permanent."
-    return Finding(
-        Severity.ERROR if serving and not is_everywhere else Severity.WARNING,
+    finding = Finding(
+        Severity.ERROR if serving else Severity.WARNING,
         "service-port-closed",
         f"{resource.name} listens on TCP port {port}, which the firewall of {names} blocks.",
         why=why,
         evidence=tuple(rules),
         remedies=(Remedy(f"open TCP port {port} on {names}", manual=manual),),
     )
+    return _as_outage(context, finding, service) if serving else replace(finding, is_dormant=True)

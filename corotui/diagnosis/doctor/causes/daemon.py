@@ -93,7 +93,9 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     seen_by = ", ".join(dict.fromkeys(name for name, _ in links))
     evidence = [Evidence(node.error, node.name, "ssh")]
     reason = node.error.rstrip(".")
-    if node.name in context.ring.members:
+    # corosync keeps a dead node as a member until the token and the consensus have timed out.
+    is_silent = bool(down) and not up
+    if node.name in context.ring.members and not is_silent:
         what = f"{node.name} is a cluster member but is unreachable over SSH: {reason}."
         why = ""
         evidence.append(Evidence(f"{node.name} is a cluster member", seen_by, "corosync-quorumtool -s"))
@@ -105,13 +107,15 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
                 f"Log in from another node, using the address of {node.name} on link {working}."
             )
     else:
-        absent = "is not a cluster member, and " if context.ring.quorate else ""
+        is_absent = context.ring.quorate and node.name not in context.ring.members
+        absent = "is not a cluster member, and " if is_absent else ""
         what = f"{node.name} {absent}is unreachable over SSH: {reason}."
         why = "The node cannot be diagnosed without a connection."
-        if down and not up:
+        if is_silent:
             evidence.append(Evidence(f"all links to {node.name} are down", seen_by, STATS))
     manual = node.next_step or UNRESPONSIVE_ADVICE
-    is_running = node.has_answered or any(node.name in other.view.members for other in context.nodes)
+    is_member = any(node.name in other.view.members for other in context.nodes)
+    is_running = node.has_answered or (is_member and not is_silent)
     yield Finding(
         Severity.ERROR,
         NODE_UNREACHABLE,

@@ -22,7 +22,7 @@ from corotui.diagnosis.doctor.traffic import describe_redundancy, has_lost
 from corotui.setup.network.findings import findings as network_findings
 from corotui.setup.prerequisites import checks as prerequisites
 from corotui.setup.prerequisites.corosync import conf_diagnostics
-from corotui.stack.facts.model import IpAddress, NodeFacts
+from corotui.stack.facts.model import NodeFacts
 
 # Findings that the doctor checks itself with more evidence, or that are not faults in a running cluster.
 _EXCLUDED = frozenset(
@@ -70,6 +70,7 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
     ip_version = effective_ip_version(conf.cmap(context.release), context.release)
     is_complete = len(facts) == len(context.nodes)
     ports = ring_ports(context.reference_summary) or (BASE_PORT,)
+    link_addresses = {ip for node in context.nodes for ips in context.own_ips(node.name).values() for ip in ips}
     for finding in (
         *prerequisites.findings(facts, context.cluster.install, ports),
         *network_findings(named, ring_addresses(conf), is_complete=is_complete, ip_version=ip_version),
@@ -79,14 +80,16 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
             continue
         if finding.code in _INTERFACES:
             # Only interfaces that carry a link matter. They are as serious as a missing address.
-            if node is None or finding.place not in {name for name, _ in interfaces_of_links(context, node).values()}:
+            interfaces = {} if node is None else interfaces_of_links(context, node)
+            links = tuple(link for link, (name, _) in interfaces.items() if name == finding.place)
+            if not links:
                 continue
-            finding = replace(finding, severity=Severity.ERROR)
+            finding = replace(finding, severity=Severity.ERROR, links=links)
         if finding.code in _NAMES and finding.severity is not Severity.ERROR:  # corosync.conf does not use this name
             if not _is_usual_name(context, finding):
                 yield replace(finding, why=_NAME_UNUSED, is_dormant=True)
             continue
-        if finding.code == _ADDRESS_TWICE and parse_address(finding.place) not in _link_addresses(context):
+        if finding.code == _ADDRESS_TWICE and parse_address(finding.place) not in link_addresses:
             yield replace(finding, severity=Severity.WARNING, is_dormant=True)  # but it may affect a service
             continue
         # The links to a node that is off or stopped are down whatever this node's settings are.
@@ -116,10 +119,6 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
             has_impact = is_split or (not context.ring.quorate and sees_majority)
             broken = (Subject(Part.UNITY),) if is_split else ()
             yield _with_severity(replace(finding, remedies=(_CORRECT,), breaks=broken), has_impact=has_impact)
-
-
-def _link_addresses(context: DiagnosisContext) -> set[IpAddress]:
-    return {ip for node in context.nodes for ips in context.own_ips(node.name).values() for ip in ips}
 
 
 def _is_usual_name(context: DiagnosisContext, finding: Finding) -> bool:

@@ -75,4 +75,5 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
             ),
             remedies=(Remedy(f"relieve link {outage.link}", privileged=False, manual=manual),),
             breaks=(Subject(Part.AGREEMENT),),
+            links=(outage.link,),
         )

@@ -80,6 +80,7 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             why="corosync keeps running and logs no error, but receives no packets on this link.",
             evidence=tuple(evidence),
             remedies=(_restore_address(context, node, ip),),
+            links=(link,),
         )
 
 
@@ -186,7 +187,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     """`route-missing`: the node has no route to the address of another node."""
     own = {ip for ips in context.own_ips(node.name).values() for ip in ips}
     ends = product(other_nodes(context, node.name), link_numbers(context))
-    peers = {str(context.expected_address(name, link)) for name, link in ends}
+    peers = {str(context.expected_address(name, link)): link for name, link in ends}
     refused = {text: why for text, why in node.routes.items() if text in peers}
     if not refused or not own <= addresses_of(node).keys():
         return  # a missing local address also removes the route, and is reported by `address_gone`
@@ -210,6 +211,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
                 "route, or add the missing route. Also correct the persistent network configuration.",
             ),
         ),
+        links=tuple({peers[text] for text in refused}),
     )
 
 
@@ -542,4 +544,5 @@ def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iter
                 ),
             ),
             remedies=(Remedy(f"allow UDP {port} on {node}", node, manual=manual),),
+            links=tuple({ends[0] for ends in rules}),
         )

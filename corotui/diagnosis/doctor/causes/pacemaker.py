@@ -181,4 +181,5 @@ def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
         severity=Severity.ERROR,
         what=f"{format_list(dead, most=3)} {'is' if len(dead) == 1 else 'are'} not running, and Pacemaker has not "
         f"noticed because {finding.node or 'the whole cluster'} is in maintenance mode.",
+        breaks=services.services_of(view, dead),
     )

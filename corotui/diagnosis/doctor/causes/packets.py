@@ -230,6 +230,7 @@ def _describe_losses(
             remedies=(measure_loss(),),
             certain=lost.is_certain,
             breaks=(Subject(Part.AGREEMENT),),
+            links=tuple(links),
         )
 
 
@@ -328,6 +329,7 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
             ),
             remedies=(measure_loss(),),
             breaks=subjects_on(names_at_ends.intersection(down_now), Part.INTERFACE),
+            links=(outage.link,),
         )
 
 
@@ -453,4 +455,5 @@ def _mtu_findings(
             why=why,
             evidence=tuple(item for outage in outages for pair in sorted(outage.pairs) for item in signs[pair]),
             remedies=(measure_loss(),),
+            links=tuple(outage.link for outage in outages),
         )

@@ -147,6 +147,7 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
             f"file system is meant to be read-only, add ro to the parameter options of {resource.name}.",
             evidence=tuple(evidence),
             remedies=tuple(remedies),
+            breaks=(Subject(Part.SERVICE, view.state.service_of(resource).name),),
         )
 
 

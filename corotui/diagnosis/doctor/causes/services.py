@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import field, replace
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.causes.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.diagnosis.doctor.pacemaker.failover import alternatives, lost_nodes
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import (
@@ -247,6 +248,12 @@ def dead_resources(view: PacemakerView) -> dict[str, str]:
     return {name: node for node, host in view.hosts.items() for name in host.dead}
 
 
+def services_of(view: PacemakerView, resources: Collection[str]) -> tuple[Subject, ...]:
+    """Return the services that need these resources, as subjects."""
+    services = [item for item in view.state.services if any(part.name in resources for part in item.resources)]
+    return subjects_on([service.name for service in services], Part.SERVICE)
+
+
 def running_findings(view: PacemakerView) -> Iterator[Finding]:
     """Yield the problems of the resources that Pacemaker shows as running."""
     yield from read_only_findings(view)
@@ -412,6 +419,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
                 "resource has no enabled monitor action.",
                 place=resource.name,
                 remedies=(Remedy(f"monitor {resource.name}", manual=manual),),
+                breaks=services_of(view, [resource.name]),
             )
     for obstacle, resources in unmanaged.items():
         first = next((resource for resource in resources if resource.name in dead), resources[0])
@@ -430,6 +438,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
             place=first.name,
             why=f"{why} The setting also applies to {format_list(others, most=8)}." if others else why,
             remedies=obstacle_remedies(view, first, [obstacle]),
+            breaks=services_of(view, [resource.name for resource in resources if resource.name in dead]),
         )
 
 

@@ -1,0 +1,194 @@
+"""Makes one diagnosis of the live cluster, for the doctor and for the monitor alike."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from dataclasses import field, replace
+from functools import partial
+
+from corotui.changes.config.baseline import read_baseline
+from corotui.classes import dataclass
+from corotui.cluster.events import EventSink, Note
+from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.assessment import with_outages
+from corotui.diagnosis.doctor.case import Case, assess
+from corotui.diagnosis.doctor.diagnose import with_probe
+from corotui.diagnosis.doctor.examine import Agents, Examination, examine
+from corotui.diagnosis.doctor.guidance import Diagnosis
+from corotui.diagnosis.doctor.next_step import guide
+from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
+from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
+from corotui.diagnosis.incidents.model import IncidentReport
+from corotui.directory.directory import Directory
+from corotui.engine.record.unfinished import find_unfinished, with_unfinished
+from corotui.errors import is_known_error
+from corotui.monitor.change_record import damage_findings
+from corotui.monitor.expected import names_from_conf
+from corotui.monitor.health import cluster_health
+from corotui.monitor.history.store import replication_history
+from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.symptoms import symptoms_of
+from corotui.ssh.fanout import Shells
+from corotui.stack.logs.gap_text import gap_text
+from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, without_failed_fixes
+from corotui.workflow.missed_changes import missed_change_findings
+from corotui.workflow.operations import Operations
+from corotui.workflow.qnetd_host import examine_qnetd
+
+_LOG_TIMEOUT = 20.0
+"""Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
+_PRELIMINARY_AFTER = 1.0
+"""Seconds after which a slow search causes a preliminary result. The final result usually repeats it."""
+_LOG_GRACE = 7.0
+"""Further seconds for which the search may delay a diagnosis that has found an error."""
+_ANALYSIS_GRACE = 3.0
+"""Further seconds for analyzing the logs of the nodes that have responded."""
+_NO_INCIDENTS = IncidentReport((), ())
+
+
+@dataclass
+class Examiner(Operations):
+    """Queries the nodes and their logs. It is not an operation, and leaves the workflow state to `show`."""
+
+    directory: Directory
+    show: Callable[[Diagnosis], None]
+    """Receives each result, including the preliminary ones."""
+    report: EventSink
+    agents: Agents = Agents.FENCE
+    offers_failed_fixes: bool = False
+    """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
+    logs: IncidentReport = field(default=_NO_INCIDENTS, init=False)
+    """The incidents and changes that the last search has found."""
+    _unread_nodes: frozenset[str] = field(default=frozenset(), init=False)
+    _preliminary: str = field(default="", init=False)
+
+    def allow_all_agents(self) -> None:
+        """Also run the monitor actions of the resources that Pacemaker does not monitor."""
+        self.agents = Agents.ALL
+
+    async def diagnose(self, shells: Shells, period: float, *, is_urgent: bool) -> Diagnosis:
+        """Diagnose the present, and search the last `period` seconds of the logs for incidents.
+
+        The search starts after the first evidence, which it would otherwise delay. If `is_urgent`, an error does not
+        wait for a slow search.
+        """
+        self.logs = _NO_INCIDENTS
+        self._preliminary = ""
+        has_result = asyncio.Event()
+        slow_nodes = SlowNodePolicy()
+
+        async def search() -> IncidentReport:
+            await has_result.wait()
+            names = names_from_conf(self.state.conf, self.state.cluster.nodes)
+            since = time.time() - period
+            return await find_incidents(shells, since, names, timeout=_LOG_TIMEOUT, focus=None, slow_nodes=slow_nodes)
+
+        reading = asyncio.create_task(search())
+        try:
+            case, early = await self._examine(shells, on_early=has_result.set)
+            self.show(early)
+            has_result.set()
+            await asyncio.wait([reading], timeout=_PRELIMINARY_AFTER)
+            if not reading.done():
+                problems = [finding for finding in early.findings if finding.code != PEERS_NOT_CHECKED]
+                first = problems[0].what if problems else "No current problem. Searching the logs for incidents."
+                self._report_preliminary(first)
+            has_error = any(finding.severity is Severity.ERROR for finding in early.findings)
+            await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else _LOG_TIMEOUT)
+            slow_nodes.give_up.request()
+            await asyncio.wait([reading], timeout=_ANALYSIS_GRACE)
+            self._use_logs(reading, early)
+        finally:
+            reading.cancel()
+            await asyncio.gather(reading, return_exceptions=True)
+        return self.conclude(case, early)
+
+    async def examine(self, shells: Shells) -> tuple[Case, Diagnosis]:
+        """Query only the nodes. Pass the result to `conclude`, which uses the logs of the last search."""
+        return await self._examine(shells, on_early=lambda: None)
+
+    def conclude(self, case: Case, early: Diagnosis) -> Diagnosis:
+        """Show and return the diagnosis with what the logs add to it, and without the fixes that have failed."""
+        findings = assess(replace(case, incidents=self.logs.incidents, changes=self.logs.changes))
+        forget_solved(self.directory, findings, [node.name for node in early.evidence if not node.reachable])
+        if not self.offers_failed_fixes:
+            offset = max((node.clock_offset for node in early.evidence), default=0.0)
+            failures = read_failed_fixes(self.directory)
+            findings = without_failed_fixes(findings, failures, self.logs.changes, offset, self._unread_nodes)
+        diagnosis = replace(early, findings=findings, is_complete=True)
+        if case.context is not None:
+            pacemaker = next((node.pacemaker for node in early.evidence if node.pacemaker), None)
+            ring = with_pacemaker(case.context.ring, pacemaker)
+            health = with_outages(cluster_health(with_unfinished(ring, self.directory)), findings)
+            diagnosis = replace(diagnosis, health=health, guidance=guide(case.context, findings, health))
+        self.show(diagnosis)
+        return diagnosis
+
+    async def _examine(self, shells: Shells, on_early: Callable[[], None]) -> tuple[Case, Diagnosis]:
+        state = self.state
+        began = Diagnosis(time.time(), frozenset() if state.ring is None else symptoms_of(state.ring))
+
+        def assessed(found: Examination) -> tuple[Case, Diagnosis]:
+            case = self._case(found)
+            return case, replace(began, findings=assess(case), evidence=found.nodes, conf=found.conf)
+
+        def show_early(found: Examination) -> None:
+            _, diagnosis = assessed(found)
+            self.show(diagnosis)
+            if found.findings and diagnosis.findings:
+                self._report_preliminary(diagnosis.findings[0].what)
+                on_early()
+
+        found = await examine(
+            shells,
+            cluster=state.cluster,
+            conf=state.conf,
+            baseline=read_baseline(self.directory),
+            is_conf_from_node=not self.directory.is_saved,
+            ssh_optional=state.ssh_optional,
+            agents=self.agents,
+            query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
+            read_history=partial(replication_history, self.directory),
+            early=show_early,
+            on_gathered=on_early,
+        )
+        return assessed(found)
+
+    def _case(self, found: Examination) -> Case:
+        """Return the examination with what the cluster directory and a recent network probe add."""
+        probe = self.state.probe
+        findings: tuple[Finding, ...] = found.findings
+        if probe is not None:
+            findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
+        known = [node.view.changes for node in found.nodes]
+        findings = (*findings, *damage_findings(known), *missed_change_findings(self.directory))
+        return Case(findings, found.context, time.time(), tuple(find_unfinished(self.directory, known)))
+
+    def _report_preliminary(self, what: str) -> None:
+        if what != self._preliminary:
+            self.report(Note(text=f"Preliminary result: {what}"))
+        self._preliminary = what
+
+    def _use_logs(self, reading: asyncio.Task[IncidentReport], diagnosis: Diagnosis) -> None:
+        """Keep the incidents that were found, and report which logs could not be read."""
+        reachable = [node.name for node in diagnosis.evidence if node.reachable]
+        failure = reading.exception() if reading.done() else None
+        if failure is not None and not is_known_error(failure):
+            raise failure
+        report = reading.result() if reading.done() and failure is None else _NO_INCIDENTS
+        self.logs = report
+        read = [logs.node for logs in report.nodes if logs.sources]
+        if unread := [name for name in reachable if name not in read]:
+            what = f"The logs of {format_list(unread, most=8)} were not searched for incidents."
+            if not any(node.hung for node in diagnosis.evidence if node.name in unread):
+                what += " Run `corotui why` to search them."
+            self.report(Note(text=what))
+        self._unread_nodes = frozenset((*unread, *unreadable_nodes(report), *(item.node for item in report.unread)))
+        for name, gap in unreadable_nodes(report).items():
+            if name in read:
+                self.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
+        for item in report.unread:
+            self.report(Note(text=f"{unread_text(item)}.", node=item.node))

@@ -1,0 +1,152 @@
+"""Diagnoses the monitored cluster in the background when a symptom appears.
+
+This is not an operation: it blocks no key, and any operation cancels it. It never logs in or prompts, because it uses
+only the connections that the monitor has. It runs no resource agent and no fence agent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import field
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+from corotui.classes import dataclass
+from corotui.cluster.events import Note, ignore_event
+from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, FindingKey
+from corotui.cluster.phrasing import excerpt
+from corotui.cluster.text import outgoing_text
+from corotui.directory.directory import Directory
+from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.symptoms import DiagnosisSchedule, Symptoms, symptoms_of
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.operations import Operations
+
+if TYPE_CHECKING:
+    from corotui.diagnosis.doctor.guidance import Diagnosis
+
+_MAX_EVENTS = 5  # for one diagnosis
+_MAX_TEXT = 400  # characters
+
+
+@dataclass
+class UnaskedDiagnosis(Operations):
+    """Keeps `state.diagnosis` current while the cluster has symptoms, and turns its problems into events."""
+
+    directory: Directory
+    shells: NodeShells
+    _schedule: DiagnosisSchedule = field(default_factory=DiagnosisSchedule, init=False)
+    _task: asyncio.Task[None] | None = field(default=None, init=False)
+    _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
+    """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
+    _seen: Diagnosis | None = field(default=None, init=False)
+    _announced: set[FindingKey] = field(default_factory=set, init=False)
+    """The problems that have had an event, and that have lasted since."""
+
+    async def added_to(self, changes: AsyncGenerator[Ring | RingEvent, None]) -> AsyncGenerator[Ring | RingEvent, None]:
+        """Yield the changes, and the events of the diagnoses. The caller must store each Ring in the state."""
+        try:
+            async with aclosing(changes):
+                async for change in changes:
+                    yield change
+                    if isinstance(change, Ring) and self.state.ring is not None:
+                        for event in self._observe(self.state.ring):
+                            yield event
+        finally:
+            if self._task is not None:
+                self._task.cancel()
+                await asyncio.wait([self._task])
+
+    def _observe(self, ring: Ring) -> list[RingEvent]:
+        """Start or cancel a diagnosis as the new state requires. Return an event for each newly diagnosed problem."""
+        if self._task is not None and self._task.done():
+            finished = self._task
+            self._task = None
+            if not finished.cancelled():
+                finished.result()  # it fails only because of a bug
+        events = self._take_result(ring)
+        symptoms = symptoms_of(ring)
+        diagnosis = self.state.diagnosis
+        if not symptoms and (self._tried[0] or (diagnosis is not None and diagnosis.symptoms)):
+            self._tried = (symptoms, 0.0)
+            self._announced.clear()
+            self.store.update(diagnosis=None)
+        if not self._is_undisturbed(ring):
+            if self._task is not None:
+                self._task.cancel()
+        elif self._task is None and self._is_due(symptoms):
+            self._task = asyncio.create_task(self._diagnose(symptoms))
+        return events
+
+    def _is_undisturbed(self, ring: Ring) -> bool:
+        """False during a change, whose symptoms are planned, and while the nodes' first answers are missing."""
+        if self.state.busy or (ring.change is not None and ring.change.is_running):
+            return False
+        return ring.any_reachable and not any(view.is_connecting for view in ring.nodes)
+
+    def _is_due(self, symptoms: Symptoms) -> bool:
+        diagnosed, ended_at = self._tried
+        if symptoms != diagnosed:
+            return self._schedule.start_for_change(symptoms, time.monotonic())
+        # The doctor sees faults that the monitor does not, so only another diagnosis can tell that they are over.
+        diagnosis = self.state.diagnosis
+        has_fault = bool(symptoms) or (diagnosis is not None and bool(diagnosis.problems))
+        return has_fault and self._schedule.start_refresh(time.monotonic() - ended_at)
+
+    async def _diagnose(self, symptoms: Symptoms) -> None:
+        await asyncio.to_thread(import_module, "corotui.workflow.examiner")  # a healthy cluster never needs it
+        from corotui.diagnosis.doctor.examine import Agents
+        from corotui.diagnosis.doctor.incident_findings import RECENT
+        from corotui.workflow.examiner import Examiner
+
+        examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE)
+        try:
+            await examiner.diagnose(await self.shells.connected(), RECENT, is_urgent=True)
+        except (CorotuiError, ExceptionGroup) as error:
+            if not is_known_error(error):
+                raise
+            what = known_errors(error)[0].what
+            self.store.report(Note(text=f"The automatic diagnosis failed: {what} Run `corotui doctor` to try again."))
+            self._tried = (symptoms, time.monotonic())
+
+    def _show(self, diagnosis: Diagnosis) -> None:
+        """A preliminary result does not replace a complete one for the same symptoms, so that the screen stays calm."""
+        shown = self.state.diagnosis
+        if diagnosis.is_complete or shown is None or not shown.is_complete or shown.symptoms != diagnosis.symptoms:
+            self.store.update(diagnosis=diagnosis)
+
+    def _take_result(self, ring: Ring) -> list[RingEvent]:
+        """Return the events of a new complete diagnosis, which may also be one that the operator has requested."""
+        diagnosis = self.state.diagnosis
+        if diagnosis is None or diagnosis is self._seen or not diagnosis.is_complete:
+            return []
+        earlier = set() if self._seen is None else {finding.key for finding in self._seen.problems}
+        self._seen = diagnosis
+        self._tried = (diagnosis.symptoms, time.monotonic())
+        self._announced &= {finding.key for finding in diagnosis.problems}
+        events: list[RingEvent] = []
+        for finding in diagnosis.problems[:_MAX_EVENTS]:
+            is_transient = finding.code in TRANSIENT_CODES and finding.code != UNEXPLAINED
+            # Evidence from a cluster that was changing can mislead. A flapping one is always changing, so two
+            # diagnoses that agree count too.
+            is_reliable = diagnosis.is_about(ring) or finding.key in earlier
+            if is_reliable and not is_transient and finding.key not in self._announced:
+                self._announced.add(finding.key)
+                events.append(diagnosed_event(finding, "" if events else diagnosis.guidance.title))
+        return events
+
+
+def diagnosed_event(finding: Finding, step: str) -> RingEvent:
+    """Return the event for a problem. The history stores its texts, so their secrets are removed."""
+    fields = EventFields(
+        code=finding.code,
+        title=excerpt(outgoing_text(finding.what.removesuffix(".")), _MAX_TEXT),
+        is_certain=finding.certain,
+        next_step=excerpt(outgoing_text(step), _MAX_TEXT) or None,
+    )
+    return RingEvent(time.time(), EventKind.DIAGNOSED, finding.severity, finding.node, fields)
