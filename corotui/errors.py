@@ -155,7 +155,7 @@ class NodeUnreachableError(CorotuiError):
     `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run. `form_step` replaces a
     `next_step` that refers to flags or files, if the operator has a form for the SSH settings. `needs_password` is True
     if a prompt for a password or passphrase was declined or could not be shown. `is_refused` is True if the node's own
-    address has refused the connection.
+    address has refused the connection. `address` is that IP address, if this machine tried to connect to it directly.
     """
 
     exit_code = 3
@@ -171,9 +171,11 @@ class NodeUnreachableError(CorotuiError):
         form_step: str = "",
         needs_password: bool = False,
         is_refused: bool = False,
+        address: str = "",
     ) -> None:
         super().__init__(what, node=node, changed=changed, next_step=next_step)
         self.is_refused = is_refused
+        self.address = address
         self.stage = stage
         self.form_step = form_step
         self.needs_password = needs_password

@@ -115,7 +115,12 @@ def _unknown(state: Pacemaker) -> Finding:
             f"Pacemaker is not responding on {state.asked}, so the resource states are unknown.",
             node=state.asked,
             why="Pacemaker may be starting or stopping.",
-            remedies=(Remedy("check Pacemaker", manual=f"Run `systemctl status pacemaker` on {state.asked}."),),
+            remedies=(
+                Remedy(
+                    "check Pacemaker",
+                    manual=f"Run `crm_mon --one-shot` and `systemctl status pacemaker` on {state.asked}.",
+                ),
+            ),
         )
     manual = "Run `corotui set-login --sudo` (with a host, use --sudo), or add the SSH user to the group haclient."
     return Finding(

@@ -278,9 +278,16 @@ class Connector:
             step = (
                 "Check that the machine is running, that the address is correct, and that no firewall blocks the port."
             )
+        own = str(addresses[0][4][0]) if addresses and not self.is_jump_host else ""
         is_refused = failure.errno == errno.ECONNREFUSED and not self.is_jump_host
         raise NodeUnreachableError(
-            what, node=self.node, stage="connect", next_step=step, form_step=form_step, is_refused=is_refused
+            what,
+            node=self.node,
+            stage="connect",
+            next_step=step,
+            form_step=form_step,
+            is_refused=is_refused,
+            address=own,
         )
 
     async def _connect_to(self, kind: int, address: Any, seconds: float) -> socket.socket:

@@ -306,7 +306,10 @@ def group_by_cause(findings: Sequence[Finding]) -> list[Finding]:
     """Merge findings that differ only in their node. Each merged finding takes the position of its first occurrence."""
     groups: dict[object, list[Finding]] = {}
     for finding in findings:
-        groups.setdefault(_grouping_key(finding), []).append(finding)
+        key = _grouping_key(finding)
+        if any(other.node == finding.node for other in groups.get(key, ())):  # two faults of one node
+            key = (key, finding.place)
+        groups.setdefault(key, []).append(finding)
     return [_merged(group) for group in groups.values()]
 
 

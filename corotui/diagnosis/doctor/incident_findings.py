@@ -121,6 +121,8 @@ def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Seque
     """True if nothing has happened to the incident's nodes since, and a current finding explains it."""
     if any(_latest(incidents, node) is not incident for node in incident.nodes) or incident.trigger.kind not in _PARTS:
         return False
+    if incident.kind in _RESETS and incident.has_rejoined:
+        return False
     onset = _onset_finding(incident)
     return any(explains(finding, onset) for finding in findings)
 
@@ -209,7 +211,9 @@ def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
 
 def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | None:
     losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_test]
-    return _latest(losses, finding.node or "")
+    # A survivor that lost its quorum is among the nodes of an incident too.
+    own = [incident for incident in losses if not incident.trigger.node or incident.trigger.node == finding.node]
+    return _latest(own, finding.node or "")
 
 
 def _has_lost_token(incident: Incident) -> bool:

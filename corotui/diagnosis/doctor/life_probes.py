@@ -32,6 +32,7 @@ QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
 """A function that examines a qnetd host. Its arguments are the host and the cluster name."""
 
 _SSH_LIMIT = 20.0  # seconds; a silent connection counts as lost before that
+_LOCAL_PING_LIMIT = 1.5  # seconds
 _PING = RemoteScript(
     'shift\nfor address; do ping -n -c 2 -w 3 -- "$address" >/dev/null 2>&1 && echo "$address" & done\nwait\n',
     timeout=15.0,
@@ -57,6 +58,8 @@ async def probe_missing(
         _ping(askers, [address for own in addresses.values() for address in own]),
         _probe_through_pacemaker(list(addresses), askers, names, state, power_limit),
     )
+    tried = {name: error.address for name, error in logins.errors.items() if isinstance(error, NodeUnreachableError)}
+    answers_here = dict(zip(tried, await asyncio.gather(*map(_answers_local_ping, tried.values())), strict=True))
     for name, own in addresses.items():
         error = logins.errors.get(name)
         found = replace(
@@ -64,7 +67,9 @@ async def probe_missing(
             answers_ssh=name in logins.ok or isinstance(error, AuthenticationError | HostKeyError),
             refuses_ssh=isinstance(error, NodeUnreachableError) and error.is_refused,
         )
-        if isinstance(answered, Unread):
+        if answers_here.get(name):
+            probes[name] = replace(found, pinged_address=tried[name])
+        elif isinstance(answered, Unread):
             probes[name] = replace(found, unread=(answered, *found.unread))
         else:
             probes[name] = replace(found, pinged_address=next(filter(answered.__contains__, own), ""))
@@ -75,6 +80,29 @@ async def _try_ssh(shell: Shell) -> None:
     """A shell may still be connecting, or its connection may be lost. Only a command shows that."""
     with suppress(CommandTimeoutError):  # a node that is slow but connected has answered
         await shell.run("true", timeout=_SSH_LIMIT)
+
+
+async def _answers_local_ping(address: str) -> bool:
+    """True if the SSH address answers this machine, whose path to the node may be the only one that works."""
+    if not address:
+        return False
+    quiet = asyncio.subprocess.DEVNULL
+    try:
+        # Linux and macOS have different options for a time limit.
+        process = await asyncio.create_subprocess_exec(
+            "ping", "-n", "-c", "1", address, stdin=quiet, stdout=quiet, stderr=quiet
+        )
+    except OSError:  # ping is optional on this machine
+        return False
+    try:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_LOCAL_PING_LIMIT):
+                return await process.wait() == 0
+        return False
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.wait()
 
 
 async def _ping(askers: Shells, addresses: Sequence[str]) -> set[str] | Unread:

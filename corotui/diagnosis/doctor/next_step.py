@@ -107,8 +107,9 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
     candidates.sort(key=lambda finding: finding.code == UNCLEAN)  # without quorum, Pacemaker fences no node anyway
     chosen = min(candidates, key=urgency, default=None)
-    if chosen is not None and chosen.remedies[0].starts_daemon:
-        # A start can promote a node. A held node may have the newest data, so it must be eligible by then.
+    # A start can promote a node. A held node may have the newest data, so it must be eligible by then. The hold
+    # may also be the reason why its resource is stopped.
+    if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):
         chosen = next((finding for finding in candidates if finding.code == data.HELD), chosen)
     awaited = _progress(context, findings, state, view)
     if not awaited:

@@ -540,8 +540,12 @@ class Incident:
         if self.planned:
             return True
         is_reset = self.kind in (IncidentKind.FENCED, IncidentKind.WATCHDOG_RESET) and self.nodes == (trigger.node,)
-        has_rejoined = any(entry.event.joined and entry.at > self.result_at for entry in self.timeline)
-        return is_reset and has_rejoined and all(item.ran_until is None for item in self.fencings)
+        return is_reset and self.has_rejoined and all(item.ran_until is None for item in self.fencings)
+
+    @property
+    def has_rejoined(self) -> bool:
+        """True if a node has joined the membership after the result."""
+        return any(entry.event.joined and entry.at > self.result_at for entry in self.timeline)
 
     @property
     def has_failed_to_restart(self) -> bool:

@@ -131,7 +131,7 @@ def raise_refusals(plan: ChangePlan, overrides: Overrides) -> None:
     first, *others = refusals
     what = " ".join((first.what, *(refusal.sentence for refusal in others)))
     next_steps = list(dict.fromkeys(refusal.next_step for refusal in refusals if refusal.next_step))
-    flags = dict.fromkeys(refusal.flag for refusal in refusals)
+    flags = dict.fromkeys("--allow-harmless" if refusal.is_harmless else refusal.flag for refusal in refusals)
     if len(flags) > 1 and all(flags):
         next_steps.append(f"The plan needs all of `{' '.join(flags)}`.")
     codes = tuple(refusal.code for refusal in refusals)

@@ -24,6 +24,10 @@ from corotui.stack.replication.lineage import Lineage, parse_forks, parse_positi
 
 _SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
 _USUAL_UNITS = ("dbus", "dbus-broker", "rsyslog", "sbd", "syslog", "systemd-journald")
+_FAILURES = {
+    "failed: pg_controldata": "pg_controldata is missing or has failed",
+    "failed: access": "its owner cannot open the data directory",
+}
 _MAX_DATABASES = 8
 _MAX_VALUE = 1000  # characters
 _MIN_FREE = 16 << 10  # KiB; one WAL segment
@@ -68,7 +72,7 @@ class DataState(StrEnum):
     COPIED = "copied"
     """A base backup that has not been started yet."""
     MISSING = "missing"
-    """A node that is held for a repair has no readable control file."""
+    """A node that is held for a repair has no control file."""
     UNKNOWN = "unknown"
     """The node has no instance, or one of its units is repairing the instance. See `UnreadData` for a failed query."""
 
@@ -190,7 +194,11 @@ def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) 
         data = parse_stored(database, node, text)
         return None if data.state is DataState.UNKNOWN else data
 
-    data = read_section(sections, f"data-{database.resource}", parse)
+    name = f"data-{database.resource}"
+    for line in lines_of(text_of(sections, name)):
+        if line in _FAILURES:
+            return UnreadData(database, node, _FAILURES[line])
+    data = read_section(sections, name, parse)
     if isinstance(data, Unread):
         return UnreadData(database, node, data.reason)
     if isinstance(data, Absent):

@@ -4,7 +4,8 @@
 # Up to PostgreSQL 11, the settings of a standby are in the template of recovery.conf.
 READ='
 export LC_ALL=C
-cd "$2" && "$1/pg_controldata" . || exit
+cd "$2" && [ -e global/pg_control ] || exit
+"$1/pg_controldata" . || { echo "failed: pg_controldata"; exit 0; }
 ! "$1/pg_ctl" -D . status >/dev/null || echo "running: yes"
 [ ! -f backup_label ] || echo "copied: yes"
 [ -z "$4" ] || [ ! -f "$4" ] || echo "locked: yes"
@@ -34,9 +35,13 @@ exit 0
 '
 
 read_files() {
-    local user="$1"
+    local user="$1" code
     shift
-    limit 8 chroot --userspec="$user" / sh -c "$READ" sh "$@" 2>/dev/null
+    limit 8 chroot --userspec="$user" / sh -c "$READ" sh "$@" 2>/dev/null && return
+    code=$?
+    # Only a missing control file shows that there is no data. The owner may have lost its access to the directory.
+    [ $code != 1 ] && [ $code != 2 ] || [ ! -e "$2/global/pg_control" ] || { echo "failed: access"; code=0; }
+    return $code
 }
 
 # A unit that systemd runs before Pacemaker may be repairing the data right now.

@@ -20,6 +20,7 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.matrix import PowerCell, PowerState
 from tests.support import cibs
 from tests.support.fake_shell import FakeShell, Reply, always
+from tests.support.isolation import isolated_path
 from tests.support.recorded_evidence import DANGEROUS_COMMANDS
 
 ON, OFF, NONE = PowerAnswer
@@ -108,6 +109,21 @@ def test_failed_query_is_not_silence(failure: dict) -> None:
 async def test_probes_record_each_kind_of_answer(ssh, ping, expected) -> None:
     shells = Shells({"node1": FakeShell(lambda _: ping, "node1"), "node2": ssh})
     assert await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0) == {"node2": expected}
+
+
+@pytest.mark.parametrize(
+    ("ping", "address"), [("exit 0", "192.0.2.9"), ("exit 1", ""), ("exec sleep 60", ""), ("", "")]
+)
+async def test_ssh_address_is_pinged_from_this_machine(tmp_path, monkeypatch, ping: str, address: str) -> None:
+    if ping:
+        (tmp_path / "ping").write_text(f"#!/bin/sh\n{ping}\n")
+        (tmp_path / "ping").chmod(0o755)
+    monkeypatch.setenv("PATH", isolated_path(tmp_path))
+    dropped = NodeUnreachableError("timed out", node="node2", stage="connect", address="192.0.2.9")
+    shells = Shells({"node1": FakeShell(lambda _: Reply(), "node1"), "node2": dropped})
+    assert await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0) == {
+        "node2": LifeProbes(pinged_address=address)
+    }
 
 
 async def test_only_devices_that_switch_power_are_asked(monkeypatch) -> None:

@@ -114,3 +114,22 @@ def test_departures_are_not_blamed_on_a_script_or_the_network_if_the_node_was_fe
     assert [finding.code for finding in with_incidents([departures], incidents, START + 500)] == ["incident"]
     assert code in [finding.code for finding in with_incidents([departures], incidents, START + 5000)]
     assert code in [finding.code for finding in with_incidents([replace(departures, node="c")], incidents, START + 500)]
+
+
+def test_loss_of_a_node_is_not_explained_by_the_crash_of_another() -> None:
+    crash = only_incident(LOST_FIRST)
+    with_survivor = replace(crash, nodes=("a",), trigger=replace(crash.trigger, node="b"))
+    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node="a", why="It was unresponsive.")
+    assert lost in with_incidents([lost], [with_survivor, replace(crash, nodes=("c",))], START + 200)
+
+
+@pytest.mark.parametrize("has_rejoined", [False, True])
+def test_fencing_is_no_effect_of_a_later_fault(has_rejoined: bool) -> None:
+    incident = only_incident(LOST_FIRST)
+    last = incident.timeline[-1]
+    timeline = [entry for entry in incident.timeline if not entry.event.joined]
+    if has_rejoined:
+        timeline.append(replace(last, at=incident.result_at + 60, event=replace(last.event, joined=(2,))))
+    off = Finding(Severity.ERROR, "node-unreachable", "It is off.", node=incident.nodes[0])
+    _, fenced = assess_findings(with_incidents([off], [replace(incident, timeline=tuple(timeline))], START + 900))
+    assert (fenced.cause is None) == has_rejoined

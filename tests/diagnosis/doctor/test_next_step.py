@@ -438,3 +438,34 @@ def test_status_refers_to_the_doctor_instead_of_printing_a_confirmation() -> Non
     (unclean,) = [item for item in pacemaker_findings(state, merge_views([], ExpectedRing(()))) if item.code == UNCLEAN]
     assert DANGEROUS_COMMANDS.search(str(unclean))
     assert not DANGEROUS_COMMANDS.search(str(referring_to_doctor(unclean)))
+
+
+async def test_doctor_says_why_it_cannot_continue_without_dead_nodes_while_pacemaker_is_unread(scene: Scene) -> None:
+    lose_majority(scene)
+    scene.status = "crm_mon: not found"
+    step = await scene.guidance()
+    assert step.alternative is None
+    assert [remedy.title for remedy in step.finding.remedies] == [
+        "power on node2 and node3",
+        "continue without the missing nodes",
+    ]
+
+
+async def test_repaired_last_node_is_released_from_its_hold_before_any_general_advice(scene: Scene) -> None:
+    for name in scene.nodes:
+        scene.stop_instance(name)
+    for name in ("node2", "node3"):
+        scene.take_offline(name)
+        scene.lose(name)
+    scene.hold()
+    scene.nodes["node1"].stored = OUTPUTS["stopped-standby"]
+    assert (await scene.guidance()).finding.code == "repair-hold"
+
+
+async def test_rejected_standby_leads_back_to_the_absent_nodes(scene: Scene) -> None:
+    scene.stop_instance("node2")
+    scene.take_offline("node2")
+    scene.lose("node2")
+    scene.recording["cib"] = scene.recording["cib"].replace("master-pgsql", "other")
+    step = await scene.guidance()
+    assert (step.finding.code, step.title) == ("resource-not-promoted", "bring node2 back")

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import read_script
+from corotui.ssh.remote_script import OutputSection, read_script
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.replication.layout import copy_obstacle, parse_layout
@@ -26,7 +26,16 @@ from corotui.stack.replication.repair import (
     suspension_command,
     unchecked_starts,
 )
-from corotui.stack.replication.stored import DataState, databases_of, parse_stored, query_stored, read_copies
+from corotui.stack.replication.stored import (
+    DataState,
+    StoredData,
+    UnreadData,
+    _read,
+    databases_of,
+    parse_stored,
+    query_stored,
+    read_copies,
+)
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 from tests.support import cibs
 from tests.support.fake_shell import FakeShell, Reply, mark_of
@@ -314,6 +323,8 @@ def test_neither_of_two_locked_instances_on_one_timeline_is_called_the_newer() -
 
 
 def test_source_comes_from_the_template_if_postgresql_11_does_not_know_the_setting(tmp_path: Path) -> None:
+    (tmp_path / "global").mkdir()
+    (tmp_path / "global/pg_control").touch()
     (tmp_path / "control").write_text(OUTPUTS["stopped-standby"].partition("newest:")[0])
     for name, line in {"pg_controldata": "cat control", "pg_ctl": "exit 3", "postgres": "exit 1"}.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
@@ -324,3 +335,15 @@ def test_source_comes_from_the_template_if_postgresql_11_does_not_know_the_setti
     script = f"""{definition}\n'\nsh -c "$READ" sh "$1" "$1" "$1" "" "$2" """
     done = subprocess.run(["sh", "-c", script, "sh", tmp_path, template], capture_output=True, text=True, check=True)
     assert parse_stored(PAF, "node1", done.stdout).source == ("192.0.2.50", "5433", "repl")
+
+
+@pytest.mark.parametrize(("has_control_file", "expected"), [(True, UnreadData), (False, StoredData)])
+def test_data_is_missing_only_without_a_control_file(tmp_path: Path, has_control_file: bool, expected: type) -> None:
+    (tmp_path / "global").mkdir()
+    if has_control_file:  # but pg_controldata is not installed
+        (tmp_path / "global/pg_control").touch()
+    definition = read_script("corotui.stack.replication", "stored.sh").partition("\n'\n")[0]
+    script = f"""{definition}\n'\nsh -c "$READ" sh "$1" "$1" "$1" "" "" """
+    done = subprocess.run(["sh", "-c", script, "sh", tmp_path], capture_output=True, text=True, check=False)
+    held = replace(PAF, held_nodes=("node1",))
+    assert type(_read(held, "node1", {f"data-{PAF.resource}": OutputSection(done.stdout, done.returncode)})) is expected

@@ -57,6 +57,9 @@ _CONSEQUENCES = {
     DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
     DataDamage.UNCOMPARED: "It may have diverged, so it must not rejoin yet.",
 }
+_IF_UNREADABLE = (
+    "If that hangs, check the storage. If the control file is damaged, move the data aside, and run the doctor again."
+)
 _WAL_REMOVED = "It cannot catch up. To keep that from recurring, use a replication slot or raise wal_keep_size."
 
 
@@ -159,7 +162,7 @@ def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
             if not is_unchecked and data.node not in data.database.held_nodes:
                 continue
             test = command("runuser", "-u", data.database.user, "--", f"{data.database.programs}/pg_controldata")
-            manual = f"Run `{test} {command(data.database.data)}` on {node.name}. If that hangs, check the storage."
+            manual = f"Run `{test} {command(data.database.data)}` on {node.name}. {_IF_UNREADABLE}"
             yield Finding(
                 Severity.ERROR,
                 UNREAD,
@@ -289,7 +292,8 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
     data = problem.data
     title = f"copy {data.database.resource} from {primary.node} to {node}"
     manual = (
-        f"Copy the data of {primary.node} into {data.database.data} with pg_basebackup. Then restore the "
+        f"If its file system is not mounted, mount it instead. Otherwise move aside all that {data.database.data} "
+        f"still has, and delete nothing. Copy the data of {primary.node} into it with pg_basebackup. Then restore the "
         f"configuration files of {node}, including its primary_conninfo."
     )
     if problem.damage is DataDamage.MISSING:  # the commands need the node's own configuration files

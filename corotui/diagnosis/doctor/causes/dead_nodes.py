@@ -22,6 +22,7 @@ from corotui.stack.pacemaker.commands import pause_command, resumption_remedy
 from corotui.stack.pacemaker.data_loss import describe_data
 from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.status import PacemakerStatus
+from corotui.stack.replication.stored import DataState
 
 WAITS_FOR_ALL = "waits-for-all"
 DEVICE_PAUSED = "fence-device-paused"
@@ -39,10 +40,9 @@ def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -
     if view is not None:
         findings = _with_paused_devices(view, findings)
     dead = awaited_nodes(context)
-    lives = [_liveness(context, name) for name in dead]
-    remedy = _dead_node_remedy(context, view, lives) if dead else None
-    if remedy is None:
+    if not dead:
         return findings
+    remedy = _dead_node_remedy(context, view, [_liveness(context, name) for name in dead])
     lost = [finding for finding in context.ring.findings if finding.code == MAJORITY_LOST]
     carriers = [finding for code in _CARRIERS for finding in findings if finding.code == code] or lost
     if not carriers:
@@ -140,7 +140,9 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     starts_at_boot = any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes)
     exposed = [data for data in context.stored if data.database.is_paf and not data.is_primary]
     risk = Risk.NONE
-    if starts_at_boot and exposed and not context.ring.quorate:
+    # The doctor prepares a lost primary only once another one runs.
+    has_primary = any(data.is_primary and data.state is DataState.RUNNING for data in context.stored)
+    if starts_at_boot and exposed and not (context.ring.quorate and has_primary):
         manual += " If Pacemaker finds a crashed database there, it may fence that node."
         risk = Risk.NODE
     elif starts_at_boot and _is_unheld_primary(context, names):
@@ -191,14 +193,16 @@ def _pacemaker_name(context: DiagnosisContext, view: PacemakerView | None, name:
     return name if view is None else view.cib.node_names.get(context.node_ids.get(name, 0), name)
 
 
-def _dead_node_remedy(
-    context: DiagnosisContext, view: PacemakerView | None, lives: Sequence[Liveness]
-) -> Remedy | None:
-    """Return None until Pacemaker has a DC. Without one, it would later fence the nodes after all."""
+def _dead_node_remedy(context: DiagnosisContext, view: PacemakerView | None, lives: Sequence[Liveness]) -> Remedy:
+    """Return the fix, or why it must wait. Until Pacemaker has a DC, it would later fence the nodes after all."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     uses_pacemaker = state is not None and state.standing is not PacemakerStatus.UNUSED
-    if uses_pacemaker and (view is None or view.state.standing is not PacemakerStatus.KNOWN):
-        return None
+    if state is not None and uses_pacemaker and (view is None or view.state.standing is not PacemakerStatus.KNOWN):
+        manual = (
+            f"The doctor offers that when Pacemaker runs on {state.asked}, has elected a DC, and answers "
+            "`crm_mon --one-shot` and `cibadmin --query` there."
+        )
+        return Remedy("continue without the missing nodes", privileged=False, manual=manual)
     survivor = next(node for node in context.nodes if node.is_running and (not state or node.name == state.asked))
     dead = [life.node for life in lives]
     names = tuple(_pacemaker_name(context, view, name) for name in dead)

@@ -221,6 +221,17 @@ def _remedies(
                     "that a route leads to it, and that its own firewall accepts ICMP echo requests."
                 )
                 yield Remedy(f"make {target} answer pings", manual=manual)
+        case ObstacleKind.NO_PROMOTION_SCORE if (
+            obstacle is obstacles[0]
+            and not resource.is_serving
+            and (absent := [node.name for node in state.members if not node.online])
+        ):
+            names = format_list(absent, most=4)
+            manual = (
+                f"The agent does not consider the running instances safe to promote, and {names} may have newer data. "
+                "Start one node at a time. If none can return, `corotui man no-quorum` shows how to force a promotion."
+            )
+            yield Remedy(f"bring {names} back", privileged=False, manual=manual)
         case kind if kind in _ADVICE and kind is obstacles[0].kind:
             yield Remedy(_goal(resource, kind), manual=_ADVICE[kind])
 
