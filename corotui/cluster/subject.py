@@ -80,9 +80,13 @@ class Part(Enum):
     RECOVERY = auto()
     """Pacemaker can act on a failure: it can fence, and is not in maintenance mode."""
     RESOURCE = auto()
+    REDUNDANCY = auto()
+    """A resource can run on all the nodes that it should."""
     SERVICE = auto()
     """Clients can use a service that Pacemaker has started."""
     DATA = auto()
+    RETURN = auto()
+    """A lost node can come back without being fenced again."""
     OPERATION = auto()
     """A change, a test or a repair that has begun, with its temporary settings."""
     OTHER = auto()
@@ -95,7 +99,7 @@ class Subject:
 
     part: Part
     node: str = ""
-    """Empty for the whole cluster. For `Part.SERVICE`, this is the name of the service."""
+    """Empty for the whole cluster. For a part of a resource or service, this is its name."""
 
 
 def subjects_on(nodes: Iterable[str], *parts: Part) -> tuple[Subject, ...]:

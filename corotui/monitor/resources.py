@@ -60,8 +60,13 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
-    findings = [*_unread_cib(state), *_cluster(state), *_nodes(state, ring), *resource_findings(state)]
+    findings = [*general_findings(state, ring), *_fencing(state), *resource_findings(state)]
     return by_severity([*findings, *split_findings(state, ring)])
+
+
+def general_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
+    """Return the findings for the cluster's settings and for the nodes, once Pacemaker has a DC."""
+    return by_severity([*_unread_cib(state), *_cluster(state), *_nodes(state, ring)])
 
 
 def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
@@ -204,6 +209,16 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             why="`stop-all-resources` is set.",
             remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
         )
+    if len(state.members) > 2 and state.no_quorum_policy == "ignore":
+        yield Finding(
+            Severity.INFO,
+            "quorum-policy",
+            "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
+            why="If the cluster splits, every partition will start every resource.",
+        )
+
+
+def _fencing(state: Pacemaker) -> Iterator[Finding]:
     if state.unfenced_data:
         yield unfenced_finding(state)
     elif len(state.members) == 2 and not state.fences:
@@ -212,13 +227,6 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "fencing-off",
             "Fencing is disabled in this two-node cluster.",
             why="If the nodes lose contact, both will run every resource and write to shared data.",
-        )
-    if len(state.members) > 2 and state.no_quorum_policy == "ignore":
-        yield Finding(
-            Severity.INFO,
-            "quorum-policy",
-            "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
-            why="If the cluster splits, every partition will start every resource.",
         )
 
 

@@ -34,8 +34,6 @@ async def context_of(nodes: Mapping[str, RecordedNode]) -> DiagnosisContext:
     return build_context(CLUSTER, await gather(Shells(nodes), cluster=CLUSTER, conf=conf), conf)
 
 
-async def mentions_quorum_loss(finding: Finding, nodes: Mapping[str, RecordedNode]) -> bool:
-    """True if the finding includes the `majority-lost` message that `corotui status` reports for the nodes."""
-    context = await context_of(nodes)
-    [lost] = [status for status in context.ring.findings if status.code == MAJORITY_LOST]
-    return lost.what in f"{finding.what} {finding.why}"
+def costs_quorum(cause: Finding, lost: Finding) -> bool:
+    """True if the second finding is the loss of quorum, as an effect of the first one."""
+    return (lost.code, lost.cause) == (MAJORITY_LOST, cause.key)

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, PacemakerChange, Severity
 from corotui.diagnosis.doctor.causes.data import STOP_OUTDATED
-from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL
-from corotui.diagnosis.doctor.context import affected_nodes
+from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.parts import is_same_fault
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.resource_findings import STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.resource_findings import WRITES_BLOCKED
 from corotui.monitor.resources import UNCLEAN
 from corotui.stack.replication.repair import DataDamage
 
@@ -56,14 +56,8 @@ def _offers(finding: Finding, change: PacemakerChange) -> bool:
 
 
 def _is_same(old: Finding, new: Finding) -> bool:
-    """A finding for several nodes has no node of its own. A finding for a resource has the resource as its place."""
-    if old.code != new.code:
-        return False
-    if old.code == STANDBY_UNFIT and old.node and new.node:
-        return (old.place, old.node) == (new.place, new.node)
-    if old.code.startswith("resource-") or old.code == DEVICE_PAUSED:
-        return old.place == new.place
+    """Of a finding for several nodes, only those count that the fix has started. The others may need a repair first."""
     started = {remedy.node for remedy in old.chosen_remedies if remedy.starts_daemon}
-    if old.node is None and started and new.node is not None:  # that node may need a repair before its start
-        return new.node in started
-    return old.node in (None, new.node) or old.node in affected_nodes(new)
+    if old.node is None and started and new.node not in (None, *started):
+        return False
+    return is_same_fault(old, new)

@@ -1,19 +1,21 @@
-"""Decides which findings are problems, which follow from them, and which are only risks. Pure.
+"""The doctor's method: which findings are problems, which follow from them, and which are only risks. Pure.
 
-The method is that of `svcs -x` on illumos, which follows unmet dependencies to their roots and reports only those.
+It is that of `svcs -x` on illumos, which follows unmet dependencies to their roots and reports only those.
 
-1. Each finding is about a subject: a part of the cluster on some nodes. `parts.py` has the part for each code. A check
+1. Each check in `diagnose.py` says what it has found. `case.py` adds what the logs show. No check sorts, or edits
+   another check's finding. One that concludes by elimination, such as `silent-drop`, skips nodes with a known cause.
+2. Each finding is about a subject: a part of the cluster on some nodes. `parts.py` has the part for each code. A check
    that knows more sets `Finding.about` and `Finding.links`, and may name further subjects in `Finding.breaks`.
-2. `_DEPENDENTS` says which parts fail with each part, on the same node.
-3. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A dormant
+3. `_DEPENDENTS` says which parts fail with each part, on the same node.
+4. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A dormant
    finding breaks nothing, a fault of one link nothing on another link, and a warning has cost no node its membership.
-4. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
+5. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
    a risk.
-5. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
+6. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
    must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident.
-6. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
-
-No check sorts. A check that concludes by elimination, such as `silent-drop`, skips the nodes with a known cause.
+7. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
+8. `details.py` adds the last error and what differs. `steps.py` withholds each remedy against which there is evidence,
+   and `next_step.py` chooses among the rest.
 """
 
 from __future__ import annotations
@@ -24,11 +26,10 @@ from functools import cache
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, subjects_on
-from corotui.diagnosis.doctor.context import affected_nodes
-from corotui.diagnosis.doctor.parts import part_of
+from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes, part_of
 from corotui.monitor.health import Health, HealthKind, HealthProblem
 
-_OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, Part.RESOURCE, Part.SERVICE, Part.DATA, Part.OPERATION)
+_OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, *OF_RESOURCES, Part.DATA, Part.RETURN, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
     Part.NODE: tuple(part for part in Part if part is not Part.NODE and part not in _OUTLAST_A_BOOT),
     Part.MACHINE: (Part.LINK,),
@@ -74,7 +75,7 @@ _SHARED = _PATHS | {Part.SUBNET, Part.AGREEMENT}
 _CLUSTER_WIDE = frozenset({Part.UNITY, Part.QUORUM})
 _SINGLE = frozenset({Part.PROGRAM, Part.CONF, Part.KEY, Part.COROSYNC, Part.MACHINE})
 """A node has only one of each, so two findings about it are two descriptions of one fault."""
-_OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, Part.RESOURCE})
+_OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, *OF_RESOURCES})
 _SYMPTOMS = frozenset(
     {
         *_PATHS,
@@ -82,7 +83,7 @@ _SYMPTOMS = frozenset(
         *_OF_PACEMAKER,
         *(Part.MACHINE, Part.ACCESS, Part.LOAD, Part.SCHEDULING, Part.RESTARTS, Part.COROSYNC),
         *(Part.MEMBERSHIP, Part.AGREEMENT, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE, Part.PMXCFS),
-        *(Part.RECOVERY, Part.SERVICE, Part.DATA, Part.OPERATION),
+        *(Part.RECOVERY, Part.DATA, Part.RETURN, Part.OPERATION),
     }
 )
 """The parts whose failure is itself something that does not work. The other parts are only settings."""
@@ -147,6 +148,8 @@ def _with_subjects(finding: Finding) -> Finding:
     if finding.about:
         return finding
     part = part_of(finding.code)
+    if part in OF_RESOURCES:
+        return replace(finding, about=subjects_on([finding.place], part))
     nodes = () if part in _CLUSTER_WIDE else sorted(affected_nodes(finding))
     return replace(finding, about=subjects_on(nodes or ("",), part))
 
@@ -250,10 +253,10 @@ def _position(finding: Finding) -> tuple[object, ...]:
 
 
 def _layer(part: Part) -> int:
-    # A failed fencing is a fault of its own, and the reason why a lost node takes services down.
-    if part in (Part.RECOVERY, Part.DIRECTORY):
+    # A failed fencing is the reason why a lost node takes services down, and wrong votes why it takes quorum.
+    if part in (Part.RECOVERY, Part.DIRECTORY, Part.VOTES):
         return 0
-    if part in _OF_PACEMAKER or part is Part.SERVICE:
+    if part in _OF_PACEMAKER:
         return 2
     if part is Part.DATA:
         return 3

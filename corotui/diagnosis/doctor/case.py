@@ -10,7 +10,7 @@ from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes.data import leftover_moves
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.explanations import with_changes
-from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
+from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.incident_findings import with_incidents
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
@@ -38,6 +38,6 @@ def assess(case: Case) -> tuple[Finding, ...]:
         if case.unfinished == ():  # the constraint of an unfinished move is not left over
             findings = (*findings, *leftover_moves(case.context))
         findings = with_changes(case.context, findings, case.changes)
-        findings = with_fencing_loops(case.context, findings, case.incidents, case.now)
+        findings = (*fencing_loops(case.context, case.incidents, case.now), *findings)
     findings = with_incidents(findings, case.incidents, case.now)
     return tuple(assess_findings(with_unfinished_findings(findings, case.unfinished or ())))

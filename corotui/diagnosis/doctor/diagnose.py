@@ -1,4 +1,4 @@
-"""Runs the checks on the evidence, and completes their findings. This module does no I/O."""
+"""Runs the checks on the evidence. `assessment.py` describes the whole method. Pure."""
 
 from __future__ import annotations
 
@@ -10,16 +10,13 @@ from functools import partial
 from corotui.cluster.finding import (
     PACKET_LOSS,
     SETTLING,
-    SPLIT_BRAIN,
     UNEXPLAINED,
     Evidence,
     Finding,
-    Remedy,
     Severity,
 )
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.conf.constants import AUTHKEY_PATH
 from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes import (
     client_ports,
@@ -38,24 +35,23 @@ from corotui.diagnosis.doctor.causes import (
     outdated,
     pacemaker,
     packets,
-    path_hints,
     proxmox,
     qnetd,
     quorum,
 )
-from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.details import MAX_EVIDENCE, with_details
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.explanations import with_errors_and_differences
 from corotui.diagnosis.doctor.injected_fault import InjectedFaultKind
+from corotui.diagnosis.doctor.parts import is_same_fault
+from corotui.diagnosis.doctor.steps import with_emergency_steps, without_unsafe_steps
 from corotui.diagnosis.doctor.traffic import has_recent_errors
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.membership import unchecked_findings
 from corotui.stack.messages import start_reasons
 
-_MAX_EVIDENCE = 8
 _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LOSS})
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
-_ISOLATION_CODES = frozenset({UNEXPLAINED, LINK_DOWN, "silent-drop", "host-firewall", "host-firewall-out"})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
 _PROBE_CURRENT = 60.0
 """Maximum age in seconds at which the result of a network probe is treated as the current state."""
@@ -209,6 +205,12 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     logged_errors.ongoing_errors,
     logged_errors.recent_errors,
     _per_node(outdated.restart_pending, lambda node: node.reachable),
+    # The databases' files, and what earlier repairs have left.
+    data.data_findings,
+    dead_nodes.paused_devices,
+    # Whether any of the above has cost quorum.
+    quorum.quorum_lost,
+    lambda context: unchecked_findings(context.ring),
 )
 """All checks, the more specific ones first. A check that concludes by elimination reads the earlier findings."""
 CAUSE_COUNT = len(_CHECKS)
@@ -216,7 +218,7 @@ CAUSE_COUNT = len(_CHECKS)
 
 
 def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
-    """Return the findings as `assess_findings` orders them.
+    """Return the findings as `assess_findings` orders them, with their details and their steps.
 
     A cause that affects several nodes produces one finding, and its symptoms are omitted. A node that is outside the
     cluster for no known reason produces an `unknown` finding with the last lines of its log.
@@ -225,37 +227,20 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     context = replace(context, checked=tuple(general_checks.check(context)))
     for check in _CHECKS:
         current = replace(context, found=tuple(found))
-        found += [finding for finding in check(current) if not _is_duplicate(finding, current.found)]
-    ranked = assess_findings(found)
-    ranked = [path_hints.with_local_suspect(context, finding) for finding in ranked]
-    ranked = [path_hints.with_arp_failure(context, finding) for finding in ranked]
-    ranked = [logged_errors.with_logged_reason(context, finding) for finding in ranked]
-    ranked = data.with_data_findings(context, ranked)
-    if ranked and ranked[0].code == SPLIT_BRAIN:
-        ranked = [replace(finding, remedies=tuple(map(_make_manual, finding.remedies))) for finding in ranked]
-    ranked = [
-        replace(finding, evidence=finding.evidence[:_MAX_EVIDENCE], ruled_out=rule_out(context, finding))
-        for finding in ranked
-    ]
-    causes = assess_findings(group_by_cause(with_errors_and_differences(context, ranked)))
-    causes = [dead_nodes.with_power_advice(context, finding) for finding in quorum.with_quorum_loss(context, causes)]
-    return tuple(assess_findings((*dead_nodes.with_dead_node_fix(context, causes), *unchecked_findings(context.ring))))
+        found += [finding for finding in check(current) if not _is_known(finding, current.found)]
+    described = with_details(context, assess_findings(found))
+    # Findings are merged only if they are equally fixable, so the unsafe steps must be gone by then.
+    merged = assess_findings(group_by_cause(without_unsafe_steps(context, described)))
+    return tuple(with_emergency_steps(context, merged))
 
 
-def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:
-    """True if `found` already has a finding with the same code and node, and at least the same severity."""
-    return any(
-        (earlier.code, earlier.node) == (finding.code, finding.node) and earlier.severity.rank <= finding.severity.rank
-        for earlier in found
-        if earlier.node
-    )
-
-
-def _make_manual(remedy: Remedy) -> Remedy:
-    """Convert an automatic remedy to manual steps. During a split brain, a fix could merge diverged partitions."""
-    manual = "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
-    manual_remedy = Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=manual)
-    return manual_remedy if remedy.is_automatic else remedy
+def _is_known(finding: Finding, found: Sequence[Finding]) -> bool:
+    """True if a more specific check has reported the same fault of the same node, as at least as severe."""
+    for earlier in found:
+        is_as_severe = earlier.severity.rank <= finding.severity.rank
+        if finding.node and earlier.node and is_as_severe and is_same_fault(earlier, finding):
+            return True
+    return False
 
 
 def needs_second_sample(context: DiagnosisContext, findings: Sequence[Finding]) -> bool:
@@ -276,30 +261,6 @@ def needs_second_sample(context: DiagnosisContext, findings: Sequence[Finding]) 
         if is_unexplained or has_recent_errors(node) or latency.has_high_average(node):
             return True
     return False
-
-
-def rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
-    """Return the other causes of a node's isolation that the evidence excludes, with the reason for each."""
-    node = context.node(finding.node) if finding.node else None
-    if node is None or not node.facts.taken_at or finding.code not in _ISOLATION_CODES:
-        return ()
-    if not node.is_running or not context.is_outside_ring(node.name):
-        return ()
-    key = context.authkey(node)
-    other_keys = [context.authkey(other) for other in context.nodes if other is not node]
-    other_hashes = {other_key.sha256 for other_key in other_keys if other_key is not None}
-    own = context.own_ips(node.name).values()
-    present = [ip for ips in own for ip in ips if ip in addresses_of(node)]
-    excluded = []
-    may_use_old_key = any(other.loaded.may_differ_since_start("corosync", AUTHKEY_PATH) for other in context.nodes)
-    if key is not None and key.sha256 and other_hashes == {key.sha256} and not may_use_old_key:
-        excluded.append("wrong authkey (the hashes match)")
-    has_same_conf = any(other.conf == node.conf for other in context.nodes if other is not node)
-    if node.conf and node.conf == context.reference_conf and has_same_conf:
-        excluded.append("different corosync.conf (the files are identical)")
-    if present and len(present) >= len(own):
-        excluded.append(f"missing address ({present[0]} is assigned)")
-    return tuple(excluded)
 
 
 def group_by_cause(findings: Sequence[Finding]) -> list[Finding]:
@@ -327,7 +288,7 @@ def _merged(group: Sequence[Finding]) -> Finding:
     if not others:
         return first
     names = [finding.node or "" for finding in others]
-    per_node = max(1, _MAX_EVIDENCE // len(group))
+    per_node = max(1, MAX_EVIDENCE // len(group))
     return replace(
         first,
         node=None,
@@ -336,7 +297,7 @@ def _merged(group: Sequence[Finding]) -> Finding:
         links=first.links if all(finding.links == first.links for finding in others) else (),
         what=f"{first.what.rstrip('.')}. The same applies to {format_list(names, most=MAX_LISTED)}.",
         place=first.place if all(finding.place == first.place for finding in others) else "",
-        evidence=tuple(item for finding in group for item in finding.evidence[:per_node])[:_MAX_EVIDENCE],
+        evidence=tuple(item for finding in group for item in finding.evidence[:per_node])[:MAX_EVIDENCE],
         remedies=tuple(dict.fromkeys(remedy for finding in group for remedy in finding.remedies)),
         ruled_out=tuple(text for text in first.ruled_out if all(text in finding.ruled_out for finding in others)),
     )
@@ -361,10 +322,10 @@ def _confirmed(finding: Finding, probed: Sequence[Finding], age: float) -> Findi
     if found is None or finding.code not in _PACKET_CODES | _NO_CAUSE_CODES:
         return finding
     if finding.code in _NO_CAUSE_CODES:
-        return replace(found, evidence=(*found.evidence, *finding.evidence)[:_MAX_EVIDENCE])
+        return replace(found, evidence=(*found.evidence, *finding.evidence)[:MAX_EVIDENCE])
     evidence = Evidence(found.what, found.node, f"corotui network --prove, {age:.0f} s ago")
     return replace(
-        finding, evidence=(evidence, *finding.evidence)[:_MAX_EVIDENCE], certain=finding.certain or found.certain
+        finding, evidence=(evidence, *finding.evidence)[:MAX_EVIDENCE], certain=finding.certain or found.certain
     )
 
 

@@ -6,9 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.diagnosis.doctor.causes.data import RETURN_UNSAFE, hold_fix
+from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.causes.data import hold_fix
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident
 from corotui.stack.pacemaker.values import HOLD_PREFIX, resource_id
 
@@ -17,19 +18,11 @@ _ROUND = 900.0
 """The seconds within which a node in a loop is fenced again. A large server needs ten minutes to boot."""
 
 
-def with_fencing_loops(
-    context: DiagnosisContext, findings: Sequence[Finding], incidents: Sequence[Incident], now: float
-) -> tuple[Finding, ...]:
-    """Return the findings, after one for each fencing loop."""
+def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
+    """`fencing-loop`: a node is fenced again because of the same resource."""
     view = pacemaker_view(context)
-    loops = [] if view is None else list(_loops(context, view, incidents, now))
-    nodes = [loop.node for loop in loops]
-    return (*loops, *(item for item in findings if item.code != RETURN_UNSAFE or item.node not in nodes))
-
-
-def _loops(
-    context: DiagnosisContext, view: PacemakerView, incidents: Sequence[Incident], now: float
-) -> Iterator[Finding]:
+    if view is None:
+        return
     succeeded = [item for incident in incidents for item in incident.fencings if item.outcome is FenceOutcome.SUCCEEDED]
     for node in view.state.members:
         series = _last_series([item for item in succeeded if item.target == node.name], now)
@@ -55,6 +48,7 @@ def _loops(
             why="Pacemaker starts on the node, cannot stop the failed resource, and fences the node again.",
             evidence=tuple(Evidence(f"{format_clock(item.at)}: {item.reason}", source="logs") for item in series[-3:]),
             remedies=(hold_fix(context, view, resource, node.name),),
+            breaks=(Subject(Part.RETURN, node.name),),
         )
 
 

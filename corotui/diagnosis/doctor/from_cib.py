@@ -10,7 +10,7 @@ from corotui.diagnosis.doctor.causes.pacemaker import explained
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resources import pacemaker_findings, remembered_node
+from corotui.monitor.resources import general_findings, remembered_node
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.offline import OfflineCluster
 from corotui.stack.pacemaker.services import ServiceState
@@ -29,9 +29,9 @@ async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collecti
     # The nodes exist, but nothing is known about corosync on them.
     nodes = tuple(NodeView(node.name, False, state.taken_at, node_id=node.node_id) for node in state.members)
     ring = Ring(False, state.quorate, len(nodes), (), nodes)
-    from_status = pacemaker_findings(state, ring)
+    general = general_findings(state, ring)
     surplus = {*reported, *surplus_members(state, [cluster.file.conf] if cluster.file.conf else [])}
-    findings = [*_membership(state, surplus), *explained(view, from_status, is_quorate=state.quorate, surplus=surplus)]
+    findings = [*_membership(state, surplus), *explained(view, general, is_quorate=state.quorate, surplus=surplus)]
     if others := cluster.file.other_partition:
         what = f"Another CIB in the input also has quorum, with only {format_list(others, most=4)} online."
         why = "If both are from the same time, the cluster is split, and both sides run services."

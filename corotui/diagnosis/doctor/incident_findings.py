@@ -12,7 +12,7 @@ from corotui.cluster.phrasing import format_clock, format_count, format_datetime
 from corotui.cluster.subject import Part, subjects_on
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST, RESTARTS
-from corotui.diagnosis.doctor.context import affected_nodes
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.symptoms import DAEMON_CODES
 from corotui.diagnosis.incidents.change_text import error_text
 from corotui.diagnosis.incidents.downtime_text import downtime_text

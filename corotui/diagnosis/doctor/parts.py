@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Part
 
 _CODES = {
@@ -54,17 +55,36 @@ _CODES = {
     Part.FENCING: "node-unclean",
     Part.RECOVERY: "fencing-loop",
     Part.RESOURCE: "resource-failed resource-stopped resource-not-promoted resource-disabled resource-unmanaged "
-    "resource-action-slow resource-twice resource-misplaced resource-read-only resource-instance-missing "
-    "resource-no-failover resource-not-monitored resource-standby-unfit writes-blocked ticket-not-granted "
+    "resource-action-slow resource-twice resource-misplaced resource-read-only "
+    "resource-not-monitored resource-standby-unfit writes-blocked ticket-not-granted "
     "service-port-closed service-not-listening",
+    Part.REDUNDANCY: "resource-instance-missing resource-no-failover",
+    Part.RETURN: "return-unsafe",
     Part.DATA: "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-uncompared "
     "data-unread failed-stop-outdated",
-    Part.OPERATION: "failover-test change-interrupted quorum-forced repair-hold replication-suspended return-unsafe "
+    Part.OPERATION: "failover-test change-interrupted quorum-forced repair-hold replication-suspended "
     "fence-device-paused constraint-left-over",
 }
+OF_RESOURCES = frozenset({Part.RESOURCE, Part.REDUNDANCY, Part.SERVICE})
+"""The parts whose subject is the resource or service in `Finding.place`, and not a node."""
 _PARTS = {code: part for part, codes in _CODES.items() for code in codes.split()}
 
 
 def part_of(code: str) -> Part:
     """Return the part that a finding with this code is about."""
     return _PARTS.get(code, Part.OTHER)
+
+
+def affected_nodes(finding: Finding) -> set[str]:
+    """Return the names of the nodes that a finding affects: `finding.node` if set, else the nodes in its evidence."""
+    return {finding.node} if finding.node else {item.node for item in finding.evidence if item.node}
+
+
+def is_same_fault(earlier: Finding, later: Finding) -> bool:
+    """True if the later finding still reports what the earlier one did. A finding without a node stands for any."""
+    if earlier.code != later.code:
+        return False
+    if earlier.code.startswith("resource-") or earlier.code == "fence-device-paused":
+        is_other_node = bool(earlier.node and later.node) and earlier.node != later.node
+        return earlier.place == later.place and not is_other_node
+    return earlier.node is None or earlier.node in affected_nodes(later)

@@ -13,11 +13,12 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.placement import READ_ONLY
-from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
+from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.incidents.suspects import references
 from corotui.monitor import pmxcfs
 from corotui.monitor.links import LINK_DOWN

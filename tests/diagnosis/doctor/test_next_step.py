@@ -21,7 +21,7 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
 from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.fencing_loops import with_fencing_loops
+from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome
@@ -355,7 +355,7 @@ async def test_repeated_fencing_for_a_resource_is_a_loop(scene: Scene, ages, rea
     fencings = [
         SimpleNamespace(target="node1", outcome=FenceOutcome.SUCCEEDED, at=9000 - age, reason=reason) for age in ages
     ]
-    loops = with_fencing_loops(scene.found.context, (), [SimpleNamespace(fencings=fencings)], 9000)
+    loops = list(fencing_loops(scene.found.context, [SimpleNamespace(fencings=fencings)], 9000))
     holds = scenario_of([remedy for loop in loops for remedy in loop.chosen_remedies]).adds_holds
     assert holds == ((RepairHold("pgsql-clone", "node1"),) if is_loop else ())
     assert all(loop.remedies[0].node != "node1" for loop in loops)

@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.diagnose import diagnose, with_probe
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.model import LinkView, NodeView
-from tests.support.doctor_assertions import in_order, mentions_quorum_loss, nodes_in, numbers_in
+from tests.support.doctor_assertions import costs_quorum, in_order, nodes_in, numbers_in
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring, with_two_links
 
 Nodes = dict[str, RecordedNode]
@@ -35,24 +35,24 @@ def codes(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in found]
 
 
-async def test_same_fault_on_all_nodes_gives_one_finding_that_mentions_quorum_loss(nodes: Nodes) -> None:
+async def test_same_fault_on_all_nodes_gives_one_problem_that_costs_quorum(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
         node.facts["nftables"] = DROP
-    [found] = await findings(nodes)
+    found, lost = await findings(nodes)
     assert (found.code, found.node, found.certain) == ("host-firewall", None, True)
     assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node1", "node2", "node3"])
-    assert await mentions_quorum_loss(found, nodes)
+    assert costs_quorum(found, lost)
     assert [remedy.node for remedy in found.chosen_remedies] == ["node1", "node2", "node3"]
 
 
-async def test_several_stopped_nodes_give_one_finding_that_mentions_quorum_loss(nodes: Nodes) -> None:
+async def test_several_stopped_nodes_give_one_problem_that_costs_quorum(nodes: Nodes) -> None:
     nodes["node1"].alone()
     for name in ("node2", "node3"):
         nodes[name].stopped()
-    [found] = await findings(nodes)
+    found, lost = await findings(nodes)
     assert (found.code, nodes_in(found.what)) == ("daemon-stopped", ["node2", "node3"])
-    assert await mentions_quorum_loss(found, nodes)
+    assert costs_quorum(found, lost)
 
 
 async def test_node_without_corosync_installed_gets_no_other_findings(nodes: Nodes) -> None:
@@ -112,9 +112,9 @@ async def test_quorum_loss_is_attributed_to_knet_rejecting_the_only_link(nodes: 
         node.ring["cfgtool"] = (0, f"Local node ID {name[-1]}, transport knet")
         code, text = node.doctor["journal"]
         node.doctor["journal"] = (code, f"{text}\n{text.splitlines()[-1].rpartition(': ')[0]}: {REFUSED}")
-    [found] = await findings(nodes)
+    found, lost = await findings(nodes)
     assert (found.code, found.severity) == ("link-missing", Severity.ERROR)
-    assert await mentions_quorum_loss(found, nodes)
+    assert costs_quorum(found, lost)
 
 
 async def test_process_on_a_port_that_corosync_does_not_use_is_ignored(nodes: Nodes) -> None:
@@ -163,7 +163,9 @@ async def test_wrong_vote_settings_explain_quorum_loss(nodes: Nodes, written: st
         node.change("ring", "quorumtool", "Flags:            Quorate", "Flags:            ")
     found = await findings(nodes, conf=nodes["node1"].facts["conf"].encode())
     assert codes(found)[0] == (code, None)
-    assert [finding.severity for finding in found if finding.code != "running-differs"] == [Severity.ERROR]
+    cause, lost = (finding for finding in found if finding.code != "running-differs")
+    assert cause.severity is Severity.ERROR
+    assert costs_quorum(cause, lost)
 
 
 async def test_quorum_loss_mentions_wait_for_all(nodes: Nodes) -> None:
@@ -172,9 +174,10 @@ async def test_quorum_loss_mentions_wait_for_all(nodes: Nodes) -> None:
     for name in ("node1", "node2"):
         nodes[name].change("ring", "quorumtool", "Quorate:          Yes", "Quorate:          No")
         nodes[name].change("ring", "quorumtool", "Flags:            Quorate", "Flags:            WaitForAll")
-    [found] = await findings(nodes)
+    found, lost = await findings(nodes)
     assert (found.code, found.node) == ("daemon-stopped", "node3")
-    assert "wait_for_all" in found.why
+    assert costs_quorum(found, lost)
+    assert "wait_for_all" in lost.what
 
 
 async def test_disabled_service_is_reported_only_if_it_is_enabled_on_most_nodes(nodes: Nodes) -> None:
@@ -564,7 +567,7 @@ async def test_excess_expected_votes_are_fixed_by_reload(nodes: Nodes) -> None:
     first, *others = await findings(nodes)
     assert first.code == "votes-differ"
     assert numbers_in(first.what) == [5, 3]
-    assert await mentions_quorum_loss(first, nodes)
+    assert costs_quorum(first, others[-1])
     assert first.remedies[0].commands == ("corosync-cfgtool -R",)
     assert "daemon-stopped" in [finding.code for finding in others]
 

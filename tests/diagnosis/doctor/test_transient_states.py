@@ -11,10 +11,11 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
+from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, Severity
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.diagnosis.doctor import gather
-from corotui.diagnosis.doctor.causes.quorum import with_quorum_loss
+from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.diagnosis.doctor.causes.quorum import quorum_lost
 from corotui.diagnosis.doctor.context import build_context
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -29,7 +30,7 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.ssh.shell import CommandResult
 from corotui.stack.facts.model import Corosync
-from tests.support.doctor_assertions import mentions_quorum_loss, nodes_in, numbers_in
+from tests.support.doctor_assertions import nodes_in, numbers_in
 from tests.support.recorded_evidence import (
     CLUSTER,
     RecordedNode,
@@ -324,10 +325,11 @@ async def test_quorum_loss_is_reported_unless_cluster_is_forming(
         node.alone()
     conf = conf_of(nodes["node1"])
     context = build_context(CLUSTER, await gather.gather(Shells(nodes), cluster=CLUSTER, conf=conf), conf)
-    results = with_quorum_loss(context, found)
+    results = assess_findings([*found, *quorum_lost(replace(context, found=tuple(found)))])
     assert results[0].code == first
-    assert any([await mentions_quorum_loss(result, nodes) for result in results]) is is_reported
-    assert results[0].why == "" or first != "settling", "a transient finding is not a cause"
+    lost = [result for result in results if result.code == "majority-lost"]
+    assert bool(lost) is is_reported
+    assert not any(result.cause and result.cause.code in TRANSIENT_CODES for result in lost)
 
 
 async def test_non_member_whose_links_are_up_is_treated_as_transient(nodes: Nodes) -> None:

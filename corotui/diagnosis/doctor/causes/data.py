@@ -7,13 +7,14 @@ from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.subject import Part, subjects_on
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resource_findings import INSTANCE_MISSING, WRITES_BLOCKED
+from corotui.monitor.resource_findings import WRITES_BLOCKED
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource
@@ -48,7 +49,6 @@ SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
 _PAF_PRIMARY_SCORE = 1001
 """PAF 2.3 gives this score to the primary, and at most 1000 to a standby (pgsqlms, _check_locations)."""
-_EFFECTS_OF_HOLD = ("resource-no-failover", INSTANCE_MISSING)
 _CONSEQUENCES = {
     DataDamage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
     DataDamage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
@@ -63,23 +63,31 @@ _IF_UNREADABLE = (
 _WAL_REMOVED = "It cannot catch up. To keep that from recurring, use a replication slot or raise wal_keep_size."
 
 
-def with_data_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings with those about the data, and without the fixes that must wait for a repair."""
+def data_findings(context: DiagnosisContext) -> Iterator[Finding]:
+    """Yield the repairs that the databases need, and the settings and constraints that a repair has left."""
     view = pacemaker_view(context)
-    all_problems = problems_in(context)
-    problems = [item for item in all_problems if not _is_being_recovered(context, view, item)]
-    added = [*_full_disks(context), *(_repair_finding(context, view, problem) for problem in problems)]
-    unread = list(_unread_data(context))
-    added += (*unread, *_suspensions(context, view))
+    yield from _full_disks(context)
+    for problem in _open_problems(context, view):
+        yield _repair_finding(context, view, problem)
+    yield from _unread_data(context)
+    yield from _suspensions(context, view)
     if view is not None:
-        added += _failed_stops(context, view)
-        added += _unsafe_returns(context, view)
-        added += _own_constraints(context, view, all_problems)
-        findings = [finding for finding in findings if not _is_effect_of_hold(view, finding)]
-    waiting = {_node_of(context, problem.data).name for problem in problems if _delays_start(context, problem)}
-    waiting.update(finding.node for finding in unread if finding.node)
-    others = [_with_release(context, _without_starts(finding, waiting)) for finding in findings]
-    return [*others, *added]
+        yield from _failed_stops(context, view)
+        yield from _unsafe_returns(context, view)
+        yield from _own_constraints(context, view, problems_in(context))
+
+
+def nodes_to_repair_first(context: DiagnosisContext) -> set[str]:
+    """Return the nodes on which Pacemaker must not start yet."""
+    nodes = {finding.node for finding in _unread_data(context) if finding.node}
+    for problem in _open_problems(context, pacemaker_view(context)):
+        if _delays_start(context, problem):
+            nodes.add(_node_of(context, problem.data).name)
+    return nodes
+
+
+def _open_problems(context: DiagnosisContext, view: PacemakerView | None) -> list[DataProblem]:
+    return [problem for problem in problems_in(context) if not _is_being_recovered(context, view, problem)]
 
 
 def problems_in(context: DiagnosisContext) -> list[DataProblem]:
@@ -142,16 +150,6 @@ def _delays_start(context: DiagnosisContext, problem: DataProblem) -> bool:
     """True if Pacemaker must not start on the node yet. A hold makes its start harmless."""
     data = problem.data
     return data.node not in data.database.unprobed_nodes and not _node_of(context, data).facts.pacemaker_running
-
-
-def _without_starts(finding: Finding, nodes: set[str]) -> Finding:
-    def offered(remedy: Remedy) -> Remedy:
-        node = remedy.node or finding.node
-        if not remedy.starts_daemon or node not in nodes:
-            return remedy
-        return Remedy(f"first repair the database on {node}", node)
-
-    return replace(finding, remedies=tuple(map(offered, finding.remedies)))
 
 
 def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
@@ -309,11 +307,11 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
-def _with_release(context: DiagnosisContext, finding: Finding) -> Finding:
+def offer_release(context: DiagnosisContext, _: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
     """Add the command that lets hanging writes continue. The agent `pgsql` manages that setting itself."""
     primary = running_primary(context.stored, finding.place) if finding.code == WRITES_BLOCKED else None
     if primary is None or not primary.database.is_paf or not primary.synchronous_names:
-        return finding
+        return finding.remedies
     node = _node_of(context, primary).name
     release = Remedy(
         "let writes continue without a standby",
@@ -322,7 +320,7 @@ def _with_release(context: DiagnosisContext, finding: Finding) -> Finding:
         manual=f"Until you restore the setting, new writes exist only on {node}, and a failover loses them.",
         manual_commands=(suspension_command(primary),),
     )
-    return replace(finding, remedies=(release, *finding.remedies))
+    return (release, *finding.remedies)
 
 
 def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Iterator[Finding]:
@@ -383,11 +381,6 @@ def _holds(view: PacemakerView) -> list[Location]:
     return [location for location in view.cib.locations if location.name.startswith(HOLD_PREFIX)]
 
 
-def _is_effect_of_hold(view: PacemakerView, finding: Finding) -> bool:
-    held = [resource.name for hold in _holds(view) for resource in view.members(hold.resource)]
-    return finding.code in _EFFECTS_OF_HOLD and finding.place in held
-
-
 def _is_repaired(
     context: DiagnosisContext, problems: Sequence[DataProblem], resources: Sequence[str], node: str
 ) -> bool:
@@ -432,6 +425,7 @@ def _own_constraints(
             node=hold.node,
             why=f"The constraint {hold.name} stays until {hold.node} is back and repaired.",
             remedies=(_release(view, hold),) if is_online and is_repaired and not is_stopping else (),
+            breaks=subjects_on(resources, Part.REDUNDANCY),
         )
 
 

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.data import lost_primaries
 from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
-from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
+from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.forced_quorum import quorum_commands
@@ -30,32 +30,18 @@ _CARRIERS = (WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN)
 """The findings that can carry the fix, best first. Each of them ends with it."""
 
 
-def with_dead_node_fix(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings, of which one has the fix if the cluster waits for nodes that may be dead."""
-    if context.is_proxmox:  # its own tool forces quorum
-        return list(findings)
-    # The commands that `status` prints would bypass the checks of the fix.
-    findings = [replace(item, remedies=tuple(filter(_keeps_checks, item.remedies))) for item in findings]
-    view = pacemaker_view(context)
-    if view is not None:
-        findings = _with_paused_devices(view, findings)
-    dead = awaited_nodes(context)
+def offer_declaration(context: DiagnosisContext, findings: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+    """Give one finding the fix, or the objection to it, if the cluster waits for nodes that may be dead."""
+    carriers = [other.key for code in _CARRIERS for other in findings if other.code == code]
+    dead = awaited_nodes(context) if carriers[:1] == [finding.key] else []
     if not dead:
-        return findings
-    remedy = _dead_node_remedy(context, view, [_liveness(context, name) for name in dead])
-    lost = [finding for finding in context.ring.findings if finding.code == MAJORITY_LOST]
-    carriers = [finding for code in _CARRIERS for finding in findings if finding.code == code] or lost
-    if not carriers:
-        return findings
-    carrier = carriers[0]
+        return finding.remedies
     if objections := objections_to_declaring(context):
-        carrying = replace(carrier, remedies=(_instead_of_declaring(objections),))
-    else:
-        first = carrier.remedies[:1] if context.ring.quorate else (_power_on(context, dead),)
-        carrying = replace(carrier, remedies=(*first, remedy))
-    if carrier not in findings:
-        return [*findings, carrying]
-    return [carrying if finding is carrier else finding for finding in findings]
+        return (_instead_of_declaring(objections),)
+    remedy = _dead_node_remedy(context, pacemaker_view(context), [_liveness(context, name) for name in dead])
+    if context.ring.quorate:
+        return (*finding.remedies[:1], remedy)
+    return (_power_on(context, dead), remedy)
 
 
 def objections_to_declaring(context: DiagnosisContext) -> list[Liveness]:
@@ -87,26 +73,24 @@ def _instead_of_declaring(objections: Sequence[Liveness]) -> Remedy:
     return Remedy(f"restore the connection to {names}", privileged=False, manual=manual)
 
 
-def _with_paused_devices(view: PacemakerView, findings: Sequence[Finding]) -> list[Finding]:
-    """List each paused fence device until the pause is undone. Its failures are then no finding of their own."""
+def paused_devices(context: DiagnosisContext) -> Iterator[Finding]:
+    """`fence-device-paused`: list each paused fence device until the pause is undone."""
+    view = pacemaker_view(context)
+    if view is None:
+        return
     offline = {node.name for node in view.state.members if not node.online}
-    paused = []
     for device in view.cib.devices:
         if PAUSED not in view.cib.config(device.name).meta:
             continue
         is_needed = bool(offline.intersection(device.hosts or ()))
-        paused.append(
-            Finding(
-                Severity.WARNING,
-                DEVICE_PAUSED,
-                f"Pacemaker does not start the fence device {device.name}, because its node was declared dead.",
-                place=device.name,
-                why="The setting stays until its node is back. It does not prevent a fencing with that device.",
-                remedies=() if is_needed else (resumption_remedy(view.state, device.name),),
-            )
+        yield Finding(
+            Severity.WARNING,
+            DEVICE_PAUSED,
+            f"Pacemaker does not start the fence device {device.name}, because its node was declared dead.",
+            place=device.name,
+            why="The setting stays until its node is back. It does not prevent a fencing with that device.",
+            remedies=() if is_needed else (resumption_remedy(view.state, device.name),),
         )
-    names = [finding.place for finding in paused]
-    return [*(finding for finding in findings if finding.place not in names), *paused]
 
 
 def _devices_to_pause(view: PacemakerView, dead: Sequence[str]) -> Iterator[str]:
@@ -117,20 +101,16 @@ def _devices_to_pause(view: PacemakerView, dead: Sequence[str]) -> Iterator[str]
             yield device.name
 
 
-def _keeps_checks(remedy: Remedy) -> bool:
-    return remedy.is_automatic or remedy.pacemaker_change is not PacemakerChange.CONFIRM_DEAD
-
-
-def with_power_advice(context: DiagnosisContext, finding: Finding) -> Finding:
+def offer_power(context: DiagnosisContext, _: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
     """A node that has also left a running cluster needs more than a working sshd."""
     names = sorted(affected_nodes(finding).intersection(context.ring.unreachable))
     members = {name for node in context.nodes for name in node.view.members}
     has_answered = any(node.has_answered for node in context.nodes if node.name in names)
     if finding.code != NODE_UNREACHABLE or not names or not members or members.intersection(names) or has_answered:
-        return finding
+        return finding.remedies
     if any(_liveness(context, name).state is LifeState.ALIVE for name in names):
-        return finding
-    return replace(finding, remedies=(_power_on(context, names), *finding.remedies))
+        return finding.remedies
+    return (_power_on(context, names), *finding.remedies)
 
 
 def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:

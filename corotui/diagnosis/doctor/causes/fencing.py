@@ -20,6 +20,7 @@ from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
+from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.values import resource_id
 
@@ -180,6 +181,8 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             yield unfenced_finding(state)
         return
     for device in state.fence_devices:
+        if PAUSED in view.cib.config(device.name).meta:
+            continue  # its node is dead, so its failures are expected
         if view.failures(device) and not device.is_off:
             yield _failed_device(view, device)
         elif not (device.nodes or device.is_off) and any(view.cib.fail_counts.get(device.name, {}).values()):

@@ -15,8 +15,9 @@ from corotui.conf.effects import effective_ip_version
 from corotui.conf.host import parse_address
 from corotui.conf.summary import ring_ports
 from corotui.diagnosis.doctor.causes.placement import is_address_of_split, with_address_owner
-from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, interfaces_of_links, link_port
+from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import start
 from corotui.diagnosis.doctor.traffic import describe_redundancy, has_lost
 from corotui.setup.network.findings import findings as network_findings

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import OUTPUT_UNUSABLE, UNEXPLAINED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_count, format_list
-from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes, logged_at
+from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.logged_problems import (
     COROSYNC,
@@ -18,6 +18,7 @@ from corotui.diagnosis.doctor.logged_problems import (
     logged_problems,
     relevance,
 )
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.stack.messages import Message
 
 ONGOING = "errors-logged"

@@ -17,15 +17,13 @@ from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_e
 from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resources import STOPPED, UNCLEAN, pacemaker_findings, split_findings
+from corotui.monitor.resources import STOPPED, UNCLEAN, general_findings, pacemaker_findings, split_findings
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
-_RESOURCE_CODES = ("resource-", "fence-device-down", "ticket-not-granted", "fencing-off")
-"""The prefixes of the codes for which the CIB gives better findings than the status alone."""
 _SETTINGS = {
     ObstacleKind.STOP_ALL: "resources-off",
     ObstacleKind.MAINTENANCE: MAINTENANCE,
@@ -40,15 +38,16 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     if state is None:
         return
-    status = pacemaker_findings(state, context.ring)
+    view = pacemaker_view(context) if state.standing is PacemakerStatus.KNOWN else None
+    # Without the CIB, the doctor knows no more about the resources than `status` does.
+    status = pacemaker_findings(state, context.ring) if view is None else general_findings(state, context.ring)
     daemons = list(daemon_findings(context, state, [finding for finding in status if finding.code == STOPPED]))
     others = [
         finding
         for finding in status
         if finding.code != STOPPED and (finding.remedies or finding.severity is not Severity.INFO)
     ]
-    view = pacemaker_view(context)
-    if view is not None and state.standing is PacemakerStatus.KNOWN:
+    if view is not None:
         surplus = surplus_members(state, [node.conf for node in context.nodes if node.conf is not None])
         yield from split_findings(state, context.ring)
         yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate, surplus=surplus)
@@ -87,13 +86,12 @@ def _invalid_configuration(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def explained(
-    view: PacemakerView, from_status: Sequence[Finding], *, is_quorate: bool, surplus: Collection[str] = ()
+    view: PacemakerView, general: Sequence[Finding], *, is_quorate: bool, surplus: Collection[str] = ()
 ) -> list[Finding]:
-    """Return the findings that the status gives, with those about resources and fencing replaced by their causes.
+    """Return the `general_findings` with their reasons, and the findings about the resources and the fencing.
 
     `surplus` has the nodes that Pacemaker lists although corosync.conf does not.
     """
-    general = [finding for finding in from_status if not finding.code.startswith(_RESOURCE_CODES)]
     findings = [_with_reason(view, finding, surplus) for finding in general]
     outages: list[Finding] = []
     for outage in services.find_outages(view):

@@ -10,16 +10,10 @@ from itertools import combinations, product
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.diagnosis.doctor.context import (
-    DiagnosisContext,
-    addresses_of,
-    affected_nodes,
-    interfaces_of_links,
-    link_port,
-    logged_at,
-)
+from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.local_suspects import local_suspects
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import allow_udp, measure_loss
 from corotui.diagnosis.doctor.traffic import (
     STATS,

@@ -10,13 +10,14 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.context import DiagnosisContext, affected_nodes
+from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.corrections import remount_step, role_step
 from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence, obstacle_remedies
 from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.traffic import are_divided
 from corotui.monitor.resource_findings import MISPLACED
 from corotui.monitor.resources import RUNS_TWICE, partition_stop

@@ -7,7 +7,6 @@ from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cluster.finding import (
-    NODE_UNREACHABLE,
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
     PEERS_NOT_CHECKED,
@@ -26,6 +25,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes.daemon import unit_changes
 from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.causes.qnetd import with_host_state
@@ -156,7 +156,7 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
 def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
     """Yield the findings of `corotui status` if no cause was found, so an unhealthy cluster is not shown as healthy.
 
-    A loss of quorum is reported by `with_quorum_loss` instead.
+    A loss of quorum is reported by `quorum_lost` instead.
     """
     ring = context.ring
     if ring.healthy or not ring.quorate or context.has_error:
@@ -386,29 +386,18 @@ def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
     )
 
 
-def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings with the loss of quorum mentioned in the first persistent error.
-
-    If there is no persistent error, a `majority-lost` finding is inserted first. If unreachable nodes might have
-    quorum, `quorum-unknown` is appended instead.
-    """
+def quorum_lost(context: DiagnosisContext) -> Iterator[Finding]:
+    """`majority-lost`, unless the membership is still forming; `quorum-unknown` if unreachable nodes may have it."""
     running = [node for node in context.nodes if node.is_running]
-    unknown = [finding for finding in context.ring.findings if finding.code == QUORUM_UNKNOWN]
-    lost = next((finding for finding in context.ring.findings if finding.code == MAJORITY_LOST), None)
-    if unknown:
-        return [*_waiting_for(context, running), *findings, *unknown]
-    if lost is None or is_settling(findings, Severity.ERROR):
-        return list(findings)
-    findings = [*_too_many_votes(context, running), *findings]
-    why = _WAIT_FOR_ALL if any(_waits_for_all(node) for node in running) else ""
-    for index, cause in enumerate(findings):
-        if cause.severity is Severity.ERROR and cause.code not in TRANSIENT_CODES:
-            explanation = " ".join(filter(None, (cause.why, lost.what, why)))
-            merged = replace(cause, why=explanation, evidence=(*cause.evidence, *lost.evidence[:2]))
-            if cause.code == NODE_UNREACHABLE:  # forcing quorum is an option only if the missing nodes may be dead
-                merged = replace(merged, remedies=(*cause.remedies, *lost.remedies))
-            return [*findings[:index], merged, *findings[index + 1 :]]
-    return [replace(lost, why=why), *findings]
+    for finding in context.ring.findings:
+        if finding.code == QUORUM_UNKNOWN:
+            yield from _waiting_for(context, running)
+            yield finding
+        elif finding.code == MAJORITY_LOST and not is_settling(assess_findings(context.found), Severity.ERROR):
+            yield from _too_many_votes(context, running)
+            if any(map(_waits_for_all, running)):  # an effect is shown only with its headline
+                finding = replace(finding, what=f"{finding.what} {_WAIT_FOR_ALL}")
+            yield finding
 
 
 def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:

@@ -1,0 +1,66 @@
+"""Decides which remedies the findings offer. A check sees one fault, but a step must suit the whole cluster. Pure.
+
+Nothing here adds, removes or reorders a finding. `next_step.py` then chooses among the remedies that are left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, PacemakerChange, Remedy
+from corotui.diagnosis.doctor.causes import data, dead_nodes
+from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.monitor.membership import MAJORITY_LOST
+
+_DURING_SPLIT = (
+    "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
+)
+
+Offer = Callable[[DiagnosisContext, Sequence[Finding], Finding], tuple[Remedy, ...]]
+"""Returns the remedies of the finding, which is one of the given findings."""
+
+
+def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings, with the reason in place of each remedy against which there is evidence."""
+    unprepared = data.nodes_to_repair_first(context)
+    is_split = any(finding.code == SPLIT_BRAIN for finding in findings)
+    checked = []
+    for finding in findings:
+        remedies = []
+        for remedy in finding.remedies:
+            node = remedy.node or finding.node
+            is_confirmation = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
+            if is_confirmation and not remedy.is_automatic and not context.is_proxmox:
+                continue  # the commands that `status` prints would bypass the checks of the doctor's own fix
+            if remedy.starts_daemon and node in unprepared:
+                remedies.append(Remedy(f"first repair the database on {node}", node))
+            elif remedy.is_automatic and is_split:  # it could merge partitions that have diverged
+                remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
+            else:
+                remedies.append(remedy)
+        checked.append(replace(finding, remedies=tuple(remedies)))
+    return checked
+
+
+def with_emergency_steps(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings with the ways out of an outage that depend on more than one finding."""
+    completed = []
+    for finding in findings:
+        for offer in _OFFERS:
+            finding = replace(finding, remedies=offer(context, findings, finding))
+        completed.append(finding)
+    return completed
+
+
+def _forced_quorum(_: DiagnosisContext, findings: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+    """Forcing quorum is an option only if the missing nodes may be dead, and then comes after their own remedies."""
+    if finding.code == MAJORITY_LOST and finding.cause is not None:
+        return ()
+    for lost in findings if finding.code == NODE_UNREACHABLE else ():
+        if lost.code == MAJORITY_LOST and lost.cause == finding.key:
+            return (*finding.remedies, *lost.remedies)
+    return finding.remedies
+
+
+_OFFERS: tuple[Offer, ...] = (_forced_quorum, dead_nodes.offer_power, dead_nodes.offer_declaration, data.offer_release)
