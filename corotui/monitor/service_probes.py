@@ -14,6 +14,7 @@ from corotui.monitor import client_probe
 from corotui.monitor.model import ClientAttempt, Ring
 from corotui.stack.pacemaker.status import Pacemaker
 
+PROBE_FAILED = "service-probe-failed"
 _PAUSE = 0.5  # seconds before the second attempt
 _INTERVAL = 15.0  # seconds between two rounds of the monitor
 _ADVICE = (
@@ -60,7 +61,7 @@ def probe_findings(attempts: Mapping[str, ClientAttempt]) -> Iterator[Finding]:
         if attempt.error:
             yield Finding(
                 Severity.WARNING,
-                "service-probe-failed",
+                PROBE_FAILED,
                 f"{service} is started, but its probe fails from this machine ({attempt.error}).",
                 place=service,
                 why="Pacemaker has not noticed a failure, so it does not recover the service.",

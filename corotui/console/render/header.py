@@ -183,8 +183,8 @@ def _describe_unchecked(ring: Ring) -> str:
 
 
 def _describe_services(overview: Overview) -> str:
-    started = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
-    return f"{format_count(len(started), 'service')} started{_SEPARATOR}" if started else ""
+    up = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
+    return f"{format_count(len(up), 'service')} up{_SEPARATOR}" if up else ""
 
 
 def _describe_setup(state: WorkflowState) -> StyledLine:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock, format_count
@@ -21,12 +21,14 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.stability.text import describe_counts, describe_margin
+
+if TYPE_CHECKING:  # the console opens sooner without the doctor
+    from corotui.diagnosis.doctor.guidance import Diagnosis
 
 MAX_UNFOLDED_NODES: Final = 5
 HEALTHY_NODES: Final = object()

@@ -12,6 +12,7 @@ from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, Pace
 from corotui.diagnosis.doctor.causes import data, dead_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.monitor.membership import MAJORITY_LOST
+from corotui.monitor.service_probes import PROBE_FAILED
 
 _DURING_SPLIT = (
     "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
@@ -53,14 +54,24 @@ def with_emergency_steps(context: DiagnosisContext, findings: Sequence[Finding])
     return completed
 
 
+def _only_without_cause(_: DiagnosisContext, __: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+    """The general advice for a symptom is misleading once its cause is known."""
+    is_explained = finding.cause is not None and finding.code in (MAJORITY_LOST, PROBE_FAILED)
+    return () if is_explained else finding.remedies
+
+
 def _forced_quorum(_: DiagnosisContext, findings: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
     """Forcing quorum is an option only if the missing nodes may be dead, and then comes after their own remedies."""
-    if finding.code == MAJORITY_LOST and finding.cause is not None:
-        return ()
     for lost in findings if finding.code == NODE_UNREACHABLE else ():
         if lost.code == MAJORITY_LOST and lost.cause == finding.key:
             return (*finding.remedies, *lost.remedies)
     return finding.remedies
 
 
-_OFFERS: tuple[Offer, ...] = (_forced_quorum, dead_nodes.offer_power, dead_nodes.offer_declaration, data.offer_release)
+_OFFERS: tuple[Offer, ...] = (
+    _only_without_cause,
+    _forced_quorum,
+    dead_nodes.offer_power,
+    dead_nodes.offer_declaration,
+    data.offer_release,
+)
