@@ -9,7 +9,8 @@
 The part "setup" starts three bare nodes with two links, builds a cluster from source by keys, blocks a node's firewall
 and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
 reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
-The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead.
+The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead. The part "diagnosis"
+blocks a firewall under the overview.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
@@ -397,6 +398,27 @@ async def run_setup(folder: Path) -> None:
         practice.down(NAME)
 
 
+async def run_diagnosis(folder: Path) -> None:
+    cluster = practice.up("db", practice.Shape(installed=True))
+    try:
+        await _apply(cluster)
+        async with open_camera(cluster.directory, folder) as camera:
+            await camera.until(lambda state: _troubles(state) == set())
+            practice.inject("host-firewall", "node3", name=cluster.name)
+            await camera.until(lambda state: len(state.ring.members) == 2)
+            await camera.until(lambda state: bool(state.current_diagnosis and state.current_diagnosis.is_complete))
+            await asyncio.sleep(2)
+            await camera.take("overview-diagnosis")
+    finally:
+        practice.down(cluster.name)
+
+
+async def _apply(cluster: PracticeCluster) -> None:
+    words = ("-m", "corotui", "apply", cluster.directory, "--yes")
+    applying = await asyncio.create_subprocess_exec(sys.executable, *words)
+    assert await applying.wait() == 0
+
+
 async def run_fencing(folder: Path) -> None:
     cluster = practice.up("bmc", practice.Shape(bmc=True))
     try:
@@ -420,9 +442,7 @@ async def run_on_database(
     )
     try:
         if not name:
-            words = ("-m", "corotui", "apply", cluster.directory, "--yes")
-            applying = await asyncio.create_subprocess_exec(sys.executable, *words)
-            assert await applying.wait() == 0
+            await _apply(cluster)
         database = Database(cluster)
         database.wait_until_ready()
         async with open_camera(cluster.directory, folder) as camera:
@@ -436,12 +456,16 @@ async def main() -> int:
     """Take the screenshots."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
-    parser.add_argument("--only", choices=("setup", "fencing", "overview", "reboot", "timeline", "emergency", "list"))
+    parser.add_argument(
+        "--only", choices=("setup", "diagnosis", "fencing", "overview", "reboot", "timeline", "emergency", "list")
+    )
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
     arguments.folder.mkdir(exist_ok=True)
     if arguments.only in (None, "setup"):
         await run_setup(arguments.folder)
+    if arguments.only in (None, "diagnosis"):
+        await run_diagnosis(arguments.folder)
     if arguments.only in (None, "fencing"):
         await run_fencing(arguments.folder)
     if arguments.only in (None, "overview"):

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.practice import PracticeCluster, execute, heal, inject
-from tests.support.nodes.cli_runner import directory, fingerprint, healthy, wipe
+from tests.support.nodes.cli_runner import corotui, directory, fingerprint, healthy, wipe
 from tests.support.nodes.console_driver import (
     LONG,
     MOST_KEYS,
@@ -22,6 +22,7 @@ from tests.support.nodes.console_driver import (
 from tests.support.nodes.gates import Gated, gate
 from tests.support.nodes.practice_factory import PracticeFactory
 from tests.support.nodes.ring_setup import inside, members
+from tests.support.nodes.unasked import CAUSES, seconds_to_cause
 from tests.support.terminal import Terminal, terminal
 
 pytestmark = pytest.mark.nodes
@@ -206,3 +207,22 @@ def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: Pra
         assert members(ring, "node3") == 3
     finally:
         heal(name=ring.name)
+
+
+def test_overview_shows_each_cause_without_a_key_and_f_fixes_it(practice_factory: PracticeFactory) -> None:
+    nodes = practice_factory(bare=False)
+    assert corotui("apply", nodes.directory, "--yes").returncode == 0
+    with terminal(str(nodes.directory)) as ui:
+        for fault in CAUSES:
+            ui.wait_for("quorate, 3 of 3 members", LONG)
+            wait_until_idle(ui)
+            seconds_to_cause(ui, nodes, fault)
+            ui.wait_for("2 of 3 members", LONG)
+            ui.wait_for("f fix", LONG)
+            ui.press("f")
+            ui.wait_for(PROMPT, LONG)
+            ui.answer("y")
+            ui.wait_for("quorate, 3 of 3 members", LONG)
+            ui.wait_for("s stop node", LONG)  # this key is hidden while the fix runs
+            assert "Next step" not in ui.screen.text
+    assert healthy(nodes.directory)["members"] == ["node1", "node2", "node3"]
