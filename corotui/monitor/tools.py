@@ -137,6 +137,8 @@ class QuorumStatus:
     """The membership table."""
     device_votes: int | None = None
     """The votes that the quorum device casts on this node; None if no device is registered on any member."""
+    member_count: int | None = None
+    """The number of members, as printed above the table."""
 
 
 RING_ID = regex(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
@@ -165,8 +167,8 @@ def parse_quorum(text: str) -> QuorumStatus | None:
             fields.setdefault(match[1].strip(), match[2].strip())
     if "Quorate" not in fields and not members:
         return None
-    quorate = {"yes": True, "no": False}.get(fields.get("Quorate", "").lower())
-    node_id = parse_int(fields.get("Node ID"))
+    quorate = {"yes": True, "no": False}.get(_first_word(fields.get("Quorate", "")).lower())
+    node_id = _first_number(fields.get("Node ID", ""))
     provider = fields.get("Quorum provider", fields.get("Quorum type", "")).replace("(null)", "")
     own = next((member for member in members if member.local or member.node_id == node_id), None)
     return QuorumStatus(
@@ -181,6 +183,7 @@ def parse_quorum(text: str) -> QuorumStatus | None:
         flags=tuple(fields.get("Flags", "").split()),
         members=tuple(members),
         device_votes=device_votes,
+        member_count=_first_number(fields.get("Nodes", "")),
     )
 
 
@@ -194,7 +197,11 @@ def _member(line: str, *, with_votes: bool) -> QuorumMember | None:
 
 
 def _first_number(text: str) -> int | None:
-    return parse_int(text.partition(" ")[0])
+    return parse_int(_first_word(text))
+
+
+def _first_word(text: str) -> str:
+    return "".join(text.split()[:1])
 
 
 @dataclass(frozen=True, slots=True)

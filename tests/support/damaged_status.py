@@ -132,6 +132,18 @@ LOSSY: dict[str, Damage] = {
 DAMAGES = REVERSIBLE | LOSSY
 
 
+def _with_remarks(text: str, chance: random.Random) -> str:
+    remark = chance.choice(("   <--- look", "  # why?", " (!)"))
+    return "".join(f"{line}{remark * (chance.random() < 0.5)}\n" for line in text.splitlines())
+
+
+ANNOTATING: dict[str, Damage] = {
+    "remarks": _with_remarks,
+    "second pane": _each_line(lambda line, number, width: f"{line.expandtabs():{width}} | load {number}"),
+}
+"""Text that people and terminals add after the values."""
+
+
 @dataclass(frozen=True)
 class Answer:
     is_healthy: bool

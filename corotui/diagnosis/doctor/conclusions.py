@@ -57,12 +57,16 @@ class PartResults:
     """A description of each part that cannot be checked."""
     statuses: Sequence[SavedStatus] = ()
     """The statuses of Pacemaker that no later one replaces."""
-    doubts: Sequence[str] = ()
+    doubts: tuple[str, ...] = ()
     """Sentences about why they do not prove that the cluster is healthy."""
     has_unread_status: bool = False
     shows_quorum: bool = False
     """True if corosync's tools show whether the cluster has quorum."""
     has_exit_reason: bool = False
+
+    @property
+    def findings(self) -> list[Finding]:
+        return [*self.conf, *self.corosync, *self.pacemaker, *self.units]
 
 
 @dataclass(frozen=True, slots=True)

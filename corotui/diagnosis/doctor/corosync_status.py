@@ -1,4 +1,7 @@
-"""Explain the output of corosync-quorumtool, pvecm status and corosync-cfgtool on one node. No I/O."""
+"""Explain the output of corosync-quorumtool, pvecm status and corosync-cfgtool on one node. No I/O.
+
+The text may be cut or annotated. A statement needs a value that was read, and a missing word proves nothing.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +25,23 @@ def _listed(items: Sequence[object]) -> str:
 
 
 def read_quorum(lines: Sequence[str]) -> QuorumStatus | None:
+    """Return what the lines show."""
     # pvecm prints node IDs in hexadecimal.
     text = re.sub(r"\b0x([0-9a-f]{1,8})\b", lambda match: str(int(match[1], 16)), "\n".join(lines))
-    if "Quorate:" not in text and "Total votes:" in text and (flags := re.search(r"(?m)^Flags:(.*)", text)):
-        text = f"Quorate: {'Yes' if 'Quorate' in flags[1] else 'No'}\n{text}"
+    # An excerpt may have only votequorum's section, which shows the quorum too.
+    if "Activity blocked" in text:
+        text = f"Quorate: No\n{text}"
+    elif "Quorate:" not in text and re.search(r"(?m)^Flags:.* Quorate\b", text):
+        text = f"Quorate: Yes\n{text}"
     return parse_quorum(text)
+
+
+def lists_all_members(status: QuorumStatus) -> bool:
+    """False if the totals show that rows of the table are missing."""
+    if status.member_count is not None:
+        return len(status.members) == status.member_count
+    listed = sum(member.votes or 0 for member in status.members) + (status.device_votes or 0)
+    return bool(status.members) and listed >= (status.total_votes or 0)
 
 
 def explain_quorum(status: QuorumStatus) -> Iterator[ExplainedMessage]:
@@ -37,6 +52,8 @@ def explain_quorum(status: QuorumStatus) -> Iterator[ExplainedMessage]:
 def _votes(status: QuorumStatus) -> Iterator[ExplainedMessage]:
     node = "This node" if status.node_id is None else f"Node {status.node_id}"
     total = status.total_votes
+    if status.quorate is None:
+        return
     if total is None or status.expected_votes is None or status.quorum is None:
         if status.quorate is False:
             yield conclusion("status quorum-missing", f"{node} has no quorum.")
@@ -48,6 +65,8 @@ def _votes(status: QuorumStatus) -> Iterator[ExplainedMessage]:
         yield conclusion(key, f"{node} has no quorum: {votes}.")
         return
     spare = total - status.quorum
+    if not status.quorum * 2 >= status.expected_votes >= total >= status.quorum:
+        return  # votequorum does not count like this, so a number is cut
     if total < status.expected_votes:
         margin = f"It can lose {format_count(spare, 'more vote')}." if spare > 0 else "It cannot lose another vote."
         yield conclusion("status quorum-reduced", f"{node} has quorum: {votes}. {margin}")
@@ -70,7 +89,8 @@ def _device(status: QuorumStatus) -> Iterator[ExplainedMessage]:
 
 
 _PEER = regex(r"nodeid: ([0-9]{1,10}) (?:un)?reachable")
-_PATH = regex(r"LINK: ([0-9]) .*?(?:\([^)]*\))?((?: (?:dis|en)abled| (?:dis)?connected)*)(?: mtu.*)?$")
+_PATH = regex(r"LINK: ([0-9]) (.*)")
+_STATE = regex(r"(?:localhost|connected|disconnected)\b")
 _LOOPBACK = regex(r"(?:addr|id)\s*= (127\.[0-9.]+|::1)$")
 
 
@@ -82,22 +102,24 @@ def explain_links(lines: Sequence[str]) -> Iterator[ExplainedMessage]:
     node = "this node" if status.node_id is None else f"node {status.node_id}"
     states = {(peer, link): state for link, peers in status.links.items() for peer, state in peers.items()}
     states |= _path_states(lines)
-    own = [key for key, state in states.items() if key[0] == status.node_id or state == "localhost"]
-    up = {key for key, state in states.items() if state == "connected" and key not in own}
-    down = [key for key in states if key not in up and key not in own]
-    reached = {peer for peer, _ in up}
+    own = [key for key, state in states.items() if key[0] == status.node_id or state.startswith("localhost")]
+    words = {key: match[0] for key, state in states.items() if key not in own and (match := _STATE.match(state))}
+    down = [key for key, word in words.items() if word == "disconnected"]
+    reached = {peer for (peer, _), word in words.items() if word == "connected"}
+    links = {*status.links, *(link for _, link in states)}
+    unread = {peer for peer, link in states if (peer, link) not in own and any((peer, n) not in words for n in links)}
     problems = [
         conclusion("status link-loopback", f"A link of {node} has the address {match[1]}.")
         for match in filter(None, map(_LOOPBACK.match, lines))
     ]
-    if lost := [f"node {peer}" for peer, _ in down if peer not in reached]:
+    if lost := [f"node {peer}" for peer, _ in down if peer not in reached | unread]:
         problems.append(conclusion("status node-disconnected", f"{node.capitalize()} cannot reach {_listed(lost)}."))
-    if partly := [f"link {link} to node {peer}" for peer, link in down if peer in reached]:
+    if partly := [f"link {link} to node {peer}" for peer, link in down if peer in reached | unread]:
         problems.append(conclusion("status link-disconnected", f"Down on {node}: {_listed(partly)}."))
     if faulty := [f"ring {ring}" for ring, is_faulty in status.faulty.items() if is_faulty]:
         problems.append(conclusion("ring-faulty", f"Marked as faulty on {node}: {_listed(faulty)}."))
     yield from problems
-    if not problems and reached:
+    if not problems and reached and not unread:
         peers = _listed([f"node {peer}" for peer in sorted(reached)])
         yield conclusion("status links-connected", f"{node.capitalize()} reaches {peers} on all links.")
     elif not problems and any("no faults" in line for line in lines):
@@ -114,5 +136,12 @@ def _path_states(lines: Sequence[str]) -> dict[tuple[int, int], str]:
         if match := _PEER.match(line):
             peer = int(match[1])
         elif peer is not None and (match := _PATH.match(line)):
-            states[peer, int(match[1])] = "connected" if " connected" in match[2] else "disconnected"
+            states[peer, int(match[1])] = _path_state(match[2])
     return states
+
+
+def _path_state(text: str) -> str:
+    """The tool omits "connected" for a link that is down. Only the words around the gap show that it is missing."""
+    if re.search(r"disconnected|(?:en|dis)abled +mtu:", text):
+        return "disconnected"
+    return "connected" if "connected" in text else ""

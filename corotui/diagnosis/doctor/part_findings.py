@@ -90,6 +90,8 @@ def check_parts(
     picture = compare_statuses(statuses)
     results.statuses = picture.current
     results.doubts = picture.doubts
+    if any(quorum.quorate is None for quorum in quorums) and not results.shows_quorum:
+        results.doubts += ("The output of corosync does not show whether the cluster has quorum.",)
     results.pacemaker += picture.findings
     confs = [part.text.encode() for part in parts if part.is_whole_conf]
     for status in picture.current:

@@ -83,7 +83,16 @@ def _no_controller() -> Finding:
 def _is_shown(status: SavedStatus, finding: Finding) -> bool:
     if finding.code == "fencing-off":
         return status.shows_options
+    if status.unread and not status.instances.is_whole and _rests_on_absence(status.state, finding):
+        return False
     return status.shows_nodes or finding.code not in ("resource-no-failover", INSTANCE_MISSING)
+
+
+def _rests_on_absence(state: Pacemaker, finding: Finding) -> bool:
+    """True if a further line could refute the finding. A resource that is not a clone has only one line."""
+    if finding.code == "resource-stopped":
+        return all(resource.is_clone for resource in state.missing)
+    return finding.code in _FROM_ABSENCE
 
 
 def _adapted(status: SavedStatus, finding: Finding) -> Finding:

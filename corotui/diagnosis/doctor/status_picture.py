@@ -8,6 +8,7 @@ from itertools import combinations, islice
 from corotui.classes import dataclass
 from corotui.cluster.finding import PROBLEMS_ENDED, SPLIT_BRAIN, VIEWS_DISAGREE, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
+from corotui.diagnosis.doctor.corosync_status import lists_all_members
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.diagnosis.doctor.status_findings import status_findings
 from corotui.monitor.tools import QuorumStatus
@@ -120,7 +121,7 @@ def _single_places(state: Pacemaker) -> dict[str, list[str]]:
 
 
 def _ended(replaced: Sequence[SavedStatus]) -> Iterator[Finding]:
-    for status in replaced[:_MAX_QUOTED]:
+    for status in replaced[-_MAX_QUOTED:]:
         problems = [finding for finding in status_findings(status) if finding.severity is not Severity.INFO]
         if problems and status.updated_at is not None:
             what = f"An older status, of {format_datetime(status.updated_at)}, shows this: {problems[0].what}"
@@ -192,7 +193,7 @@ def _is_recorded(resource: Resource, recorded: Pacemaker) -> bool:
 
 def membership_findings(quorums: Sequence[QuorumStatus]) -> Iterator[Finding]:
     """Yield a finding if two nodes list different members. These lists have no reliable time."""
-    for first, second in combinations([item for item in quorums if item.members and item.node_id], 2):
+    for first, second in combinations([item for item in quorums if lists_all_members(item) and item.node_id], 2):
         members = [sorted(member.node_id for member in item.members) for item in (first, second)]
         if first.node_id == second.node_id or members[0] == members[1]:
             continue

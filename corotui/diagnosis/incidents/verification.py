@@ -55,9 +55,9 @@ def verify_in_files(paths: Sequence[str], index: EventIndex, incidents: Sequence
     found = inputs_in_files(paths, names)
 
     async def read(_node: str, path: str) -> list[ET.Element]:
-        return found.get(input_name(path), [])
+        return [root for root in found.get(input_name(path), []) if root is not None]
 
-    unreadable = {name for name, roots in found.items() if not roots}
+    unreadable = {name for name, roots in found.items() if None in roots}
     return asyncio.run(_Verifier(index, read, lambda _: local_shell(), unreadable).verify(incidents))
 
 

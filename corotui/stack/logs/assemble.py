@@ -14,6 +14,7 @@ from corotui.stack.logs.boots import BootStart, boot_starts, with_boots
 from corotui.stack.logs.copies import merge_copies
 from corotui.stack.logs.dating import DatedLog, LogClock, RawLog, date_logs
 from corotui.stack.logs.formats import ParsedLine
+from corotui.stack.logs.limits import MAX_KEPT_LINES, MAX_KEPT_TEXT
 from corotui.stack.logs.line_order import is_newest_first
 from corotui.stack.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
 from corotui.stack.logs.scan import LogScanner, key_phrase_search
@@ -86,7 +87,8 @@ class _Node:
         self.sources.append(LogSource(dated.log.name, min(line.at for line in lines), max(line.at for line in lines)))
         self.gaps += (*dated.gaps, *dated.log.gaps)
         if dated.log.is_truncated:
-            self.gaps.append(LogGap(GapKind.TRUNCATED, dated.log.name))
+            limit = f"only the newest {MAX_KEPT_LINES:,} relevant lines or {MAX_KEPT_TEXT >> 20} MiB are kept"
+            self.gaps.append(LogGap(GapKind.TRUNCATED, dated.log.name, limit))
 
     def finish(self, name: str) -> NodeLines:
         lines, boots = with_boots(merge_copies(self.runs), self.starts)

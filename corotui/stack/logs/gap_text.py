@@ -28,5 +28,7 @@ GAPS_OF_FILE = (GapKind.CUT_LINES, GapKind.NOT_UNDERSTOOD)
 
 def gap_text(gap: LogGap) -> str:
     """Describe one gap."""
+    if gap.limit:
+        return f"{gap.detail} was read only in part, because {gap.limit}"
     text = _GAPS[gap.kind].format(detail=gap.detail)
     return f"Warning: {text}." if gap.kind in GAPS_OF_FILE else text

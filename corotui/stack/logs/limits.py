@@ -22,6 +22,10 @@ MAX_KEPT_TEXT = 96 << 20
 """Characters in those lines."""
 MAX_SAVED_ELEMENTS = 1_000_000
 """XML elements in all of Pacemaker's saved inputs that are read for one answer."""
+MAX_PARTS = 100
+"""Outputs of commands and configuration files in all texts together."""
+MAX_CIBS = 4
+"""Texts with a CIB. Archives and directories are searched separately."""
 MAX_LOGS = 5000
 MAX_CPU_SECONDS = 600
 

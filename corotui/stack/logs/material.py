@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, islice, pairwise
@@ -13,6 +13,7 @@ from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report, visit_files
 from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
+from corotui.stack.logs.limits import MAX_CIBS, MAX_PARTS
 from corotui.stack.logs.line_order import is_newest_first
 from corotui.stack.logs.model import GapKind, LogGap
 from corotui.stack.logs.parser import can_log_events
@@ -30,8 +31,7 @@ _CHUNKS_WITH_PARTS = 12
 _CHUNKS_OF_CIB = 65  # one more than the reader of CIBs accepts, so that it reports the excess
 _MAX_NOTE = 1 << 15
 """A file in a directory that is not a log is searched for errors only up to this size."""
-_MAX_PARTS = 100
-_MAX_CIBS = 4
+_LAST_CHUNKS = 2  # a status can span two
 _CIB_START = regex(rb"<cib[\s>]+[\w-]+=|<(?:cib|configuration)>[\s>]*<")
 _CIB_ROOT = regex(rb"<cib\s")
 _STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
@@ -143,25 +143,45 @@ class Material:
             while len(pieces) <= _CHUNKS_OF_CIB and _is_inside_cib(pieces[-1]) and (more := next(chunks, b"")):
                 pieces.append(more)
             data = b"".join(pieces)
-            if name in self.cibs or len(self.cibs) < _MAX_CIBS:
-                self.cibs[name] = (self.cibs.get(name, b"") + data)[: _CHUNKS_OF_CIB * BLOCK_SIZE]
+            self.cibs[name] = (self.cibs.get(name, b"") + data)[: _CHUNKS_OF_CIB * BLOCK_SIZE]
+            if len(self.cibs) > MAX_CIBS:
+                first = next(iter(self.cibs))
+                del self.cibs[first]
+                self._add_limit(first, f"only the last {MAX_CIBS} texts with a CIB are evaluated")
             yield _with_blank_cibs(data, start.start())
 
     def _without_parts(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        last: deque[bytes] = deque(maxlen=_LAST_CHUNKS)
         for number, chunk in enumerate(chunks):
-            is_searched = number < _CHUNKS_WITH_PARTS or STATUS_MARKER in chunk
-            parts, rest = split_parts(name, chunk) if is_searched and not self.has_more_parts else ([], chunk)
-            self._add_parts(parts)
+            rest = chunk
+            is_early = number < _CHUNKS_WITH_PARTS
+            if is_early or (STATUS_MARKER in chunk and not self.has_more_parts):
+                parts, rest = split_parts(name, chunk)
+                self._add_parts(parts)
+            elif STATUS_MARKER in chunk:  # the search is slow, and later statuses would displace these
+                last.append(chunk)
             yield rest
+        self._add_parts(split_parts(name, b"".join(last))[0])
 
     def _add_parts(self, parts: Sequence[TextPart]) -> None:
-        if len(self.parts) + len(parts) > _MAX_PARTS and not self.has_more_parts:
-            self.has_more_parts = True
-            self.gaps.append(LogGap(GapKind.TRUNCATED, parts[0].source))
-        for part in parts[: _MAX_PARTS - len(self.parts)]:
+        for part in parts:
             self.parts.append(part)
-            if part.kind is PartKind.CONF and self._events is not None:
+            if part.kind is PartKind.CONF and self._events is not None and not self.has_more_parts:
                 self._events.add_conf(part.text.encode())
+            if len(self.parts) > MAX_PARTS:
+                self._drop_oldest_part()
+
+    def _drop_oldest_part(self) -> None:
+        """A command that was repeated in a loop displaces only its own outputs."""
+        kind = Counter(part.kind for part in self.parts).most_common(1)[0][0]
+        oldest = next(part for part in self.parts if part.kind is kind)
+        self.parts.remove(oldest)
+        if not self.has_more_parts:
+            self._add_limit(oldest.source, f"only the last {MAX_PARTS} outputs of commands are evaluated")
+        self.has_more_parts = True
+
+    def _add_limit(self, name: str, limit: str) -> None:
+        self.gaps.append(LogGap(GapKind.TRUNCATED, name, limit))
 
     def _add_log(self, name: str, blocks: Iterator[bytes], *, is_expected: bool) -> None:
         start = b""
@@ -199,7 +219,7 @@ def _is_inside_cib(chunk: bytes) -> bool:
 
 def _with_blank_cibs(data: bytes, first: int) -> bytes:
     """Replace each CIB with empty lines. One that is cut off ends with its last tag."""
-    starts = [first, *(match.start() for match in islice(_CIB_ROOT.finditer(data, first + 1), _MAX_PARTS))]
+    starts = [first, *(match.start() for match in islice(_CIB_ROOT.finditer(data, first + 1), MAX_PARTS))]
     kept = []
     position = 0
     for start, limit in pairwise([*starts, len(data)]):

@@ -148,6 +148,8 @@ class LogGap:
     kind: GapKind
     detail: str = ""
     """The file, the error message or the assumed value."""
+    limit: str = field(default="", compare=False)
+    """The limit that has truncated a file, as a clause. Empty if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True)

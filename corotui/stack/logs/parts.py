@@ -114,11 +114,11 @@ _FORMS = (
         r"|Node:? \S+(?: \(\w+\))?: (?:UNCLEAN|standby|pending|maintenance|online|OFFLINE)"
         r"|\S+\s+\((?:ocf|stonith|systemd|lsb|service):\S+\):|\S+_\d+ on \S+ '"
         r"|\S+ (?:\S+-interval )?\w+ on \S+ (?:returned '|could not be executed))",
-        body=r"[*+] |\*\*\*|\d+ (?i:nodes?|resources?) |Last (?:updated|change)|Version: |[\w ()]+: \[ |=+$|WARNINGS:"
+        body=r"[*+] |- (?!partition)|\*\*\*|\d+ (?i:nodes?|resources?) |Last (?:updated|change)|Version: |[\w ()]+: \[ |=+$|WARNINGS:"
         r"|(?:WARNING: )?[Nn]o (?:stonith|(?:in)?active res|resources)|The cluster will not"
         r"|\S+_\d+ \(node=|\S+: migration-threshold|(?:Daemon|PCSD) Status:|\S+: (?:\w+/\w+abled|Online)$"
         r"|(?:Inactive [Rr]esources|Fencing History|Tickets|Operations):|(?:Remote|Guest)Node|(?:\w+ )?[Cc]ontainer",
-        once=r"Cluster name:|Cluster Summary:|Status of pacemakerd:|(?:\* )?(?:Stack|Current DC):|Full [Ll]ist"
+        once=r"Cluster name:|Cluster Summary:|Status of pacemakerd:|(?:[*-] )?(?:Stack|Current DC):|Full [Ll]ist"
         r"|Node List:|Active [Rr]esources:",
         rest=r".*last-rc-change|exitreason|queued=|status=",
     ),

@@ -55,17 +55,17 @@ async def inputs_on_node(shell: Shell, path: str) -> list[ET.Element]:
     return [root for _, root in _parsed(items, {input_name(path)}, _Budget()) if root is not None]
 
 
-def inputs_in_files(paths: Sequence[str], names: Collection[str]) -> dict[str, list[ET.Element]]:
+def inputs_in_files(paths: Sequence[str], names: Collection[str]) -> dict[str, list[ET.Element | None]]:
     """Return the inputs with these names in files, directories and archives. Each node can have one of each name.
 
-    The list is empty for a name whose files are damaged, or exceed the limit for all inputs together.
+    None stands for a file that is damaged, or exceeds the limit for all inputs together.
     """
     walk = FileWalk(lambda path: input_name(path.name) in names or not _ARCHIVE_SUFFIXES.isdisjoint(path.suffixes))
-    found: dict[str, list[ET.Element]] = {}
+    found: dict[str, list[ET.Element | None]] = {}
     budget = _Budget()
     for path in paths:
         for name, root in _parsed(walk.path(path), names, budget):
-            found.setdefault(name, []).extend(() if root is None else (root,))
+            found.setdefault(name, []).append(root)
     return found
 
 

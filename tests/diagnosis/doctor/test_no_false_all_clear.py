@@ -10,6 +10,7 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.diagnosis.doctor.from_files import FileDiagnosis, diagnose_files
+from corotui.stack.logs.limits import MAX_PARTS
 from tests.support.archives import archive
 from tests.support.cibs import Tools, cib, edited, monitored, primitive, with_result
 from tests.support.command_line import CommandLine, run
@@ -262,3 +263,26 @@ async def test_simulated_recovery_does_not_hide_a_resource_that_runs_twice(tools
         text = with_result(text, "db", node, "start", 0)
     assert "resource-twice" in errors(await diagnose(tools.folder, text))
     assert not (await diagnose(tools.folder, run_tool("2.1", text, "crm_mon", "-1", "-r", "-n"))).is_complete
+
+
+@pytest.mark.parametrize("line", ["`Promoted`: [ ash ]", "Promoted [ ash ]", "Prom"])
+async def test_line_that_is_not_understood_is_no_missing_primary(tmp_path: Path, line: str) -> None:
+    diagnosis = await diagnose(tmp_path, status().replace("Promoted: [ ash ]", line))
+    assert (codes(diagnosis), diagnosis.is_complete) == ([], False)
+
+
+async def test_list_with_hyphens_is_read(tmp_path: Path) -> None:
+    text = status().replace("Promoted: [ ash ]", "Stopped: [ ash ]").replace("* ", "- ")
+    assert errors(await diagnose(tmp_path, text))["resource-not-promoted"]
+
+
+@pytest.mark.parametrize("searched", [0, 12])
+async def test_limit_keeps_the_last_statuses_and_the_other_parts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, searched: int
+) -> None:
+    monkeypatch.setattr("corotui.stack.logs.material._CHUNKS_WITH_PARTS", searched)
+    earlier = [status(at=f"{minute // 60:02}:{minute % 60:02}:00") for minute in range(130)]
+    unit = "* sbd.service - SBD\n Loaded: loaded (sbd.service)\n Active: failed (Result: exit-code)\n"
+    diagnosis = await diagnose(tmp_path, unit, *earlier, status(ip="Stopped"))
+    assert codes(diagnosis) == ["resource-stopped", "unit-down"]
+    assert any(str(MAX_PARTS) in sentence for sentence in diagnosis.limits)
