@@ -24,8 +24,7 @@ from functools import cache
 
 from corotui.cluster.finding import CauseLink, Finding, Severity
 from corotui.cluster.subject import Part, Role, subjects_on
-from corotui.diagnosis.doctor.context import affected_nodes
-from corotui.diagnosis.doctor.parts import part_of
+from corotui.diagnosis.doctor.parts import affected_nodes, part_of
 
 _OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, Part.RESOURCE, Part.DATA, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
@@ -88,10 +87,11 @@ _STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING})
 _ROLE_ORDER = (Role.PROBLEM, Role.EFFECT, Role.RISK, Role.PAST)
 
 
-def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
+def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> list[Finding]:
     """Return the findings with their roles and causes, most important first.
 
     Among equals, the earlier finding wins. More findings may be added to the result, which is then assessed again.
+    With `keeps_all`, every explained finding stays as an effect.
     """
     ranked = sorted((_with_subjects(finding) for finding in findings), key=_position)
     roots = _find_roots(ranked)
@@ -106,10 +106,10 @@ def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
         if root is finding:
             assessed.append(_as_root(finding, explained.get(index, ())))
             has_new_error |= assessed[-1].severity is not finding.severity
-        elif finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
+        elif keeps_all or finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
             assessed.append(replace(finding, role=Role.EFFECT, cause=CauseLink(root.code, root.node, root.place)))
     if has_new_error:  # a warning that has become an error can explain more
-        return assess_findings(assessed)
+        return assess_findings(assessed, keeps_all=keeps_all)
     return sorted(assessed, key=_position)
 
 

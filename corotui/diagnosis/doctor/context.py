@@ -24,6 +24,7 @@ from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, 
 from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
+from corotui.diagnosis.doctor.parts import affected_nodes as affected_nodes
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring, RingEvent
@@ -31,11 +32,6 @@ from corotui.monitor.running_conf import has_complete_cmap
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import File, Interface, IpAddress
 from corotui.stack.replication.stored import StoredData, UnreadData
-
-
-def affected_nodes(finding: Finding) -> set[str]:
-    """Return the names of the nodes that a finding affects: `finding.node` if set, else the nodes in its evidence."""
-    return {finding.node} if finding.node else {item.node for item in finding.evidence if item.node}
 
 
 @dataclass(frozen=True, slots=True)

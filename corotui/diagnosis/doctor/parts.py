@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Part
 
 _CODES = {
@@ -68,3 +69,8 @@ _PARTS = {code: part for part, codes in _CODES.items() for code in codes.split()
 def part_of(code: str) -> Part:
     """Return the part that a finding with this code is about."""
     return _PARTS.get(code, Part.OTHER)
+
+
+def affected_nodes(finding: Finding) -> set[str]:
+    """Return the names of the nodes that a finding affects: `finding.node` if set, else the nodes in its evidence."""
+    return {finding.node} if finding.node else {item.node for item in finding.evidence if item.node}
