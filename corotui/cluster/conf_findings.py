@@ -6,7 +6,7 @@ from corotui.cluster.finding import Finding
 from corotui.conf.diagnostic import Diagnostic
 
 
-def as_finding(diagnostic: Diagnostic, offset: int = 0) -> Finding:
-    """Return a finding with `conf-` before the code. `offset` is the number of lines before the text in its file."""
-    place = f"corosync.conf:{diagnostic.line + offset}"
+def as_finding(diagnostic: Diagnostic) -> Finding:
+    """Return a finding with `conf-` before the code."""
+    place = f"corosync.conf:{diagnostic.line}"
     return Finding(diagnostic.severity, f"conf-{diagnostic.code}", diagnostic.message, place=place, why=diagnostic.why)

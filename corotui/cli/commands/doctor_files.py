@@ -7,7 +7,9 @@ import time
 
 from corotui.cli.diagnosis import check_options, diagnosis_exit_code, print_diagnosis
 from corotui.cli.output import Output
+from corotui.cli.prose import Prose
 from corotui.diagnosis.doctor.from_files import diagnose_files
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:
@@ -15,6 +17,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     check_options(args)
     began = time.monotonic()
     diagnosis = await diagnose_files(args.files)
+    guidance = diagnosis.guidance
     if diagnosis.title:
         out.data(diagnosis.title)
     print_diagnosis(
@@ -24,7 +27,10 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         source=diagnosis.source,
         limits=diagnosis.limits,
         shows_state=diagnosis.is_complete,
+        guidance=guidance if out.json else NO_GUIDANCE,  # its text offers `--fix`, which needs nodes
     )
     for sentence in diagnosis.limits:
         out.info(sentence)
+    if guidance.remedy is not None:
+        out.data(Prose(f"Next step: {guidance.remedy.title}, as shown above."))
     return diagnosis_exit_code(diagnosis.findings)

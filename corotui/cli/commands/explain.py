@@ -16,6 +16,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.diagnosis.doctor.conclusions import IncidentResults, PartResults, conclude, logged_errors
+from corotui.diagnosis.doctor.missing_input import unread_outputs
 from corotui.errors import CorotuiError, FileError
 from corotui.manual import manual_hint
 from corotui.monitor.json_form import to_json_form
@@ -140,6 +141,7 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
         [_INCIDENT_HINT] if has_incident else [],
         ["Unrecognized lines:", *(f"    {line}" for line in summary.unknown)] if shows_unknown else [],
         [*map(gap_text, material.gaps), *([] if findings else parts.doubts)],
+        [*(f"Skipped: {text}." for text in dict.fromkeys(parts.skipped.values())), *unread_outputs(material)],
         [f"Skipped the CIB in {name}. Use `corotui doctor --from`." for name in material.cibs],
     )
     totals = f"{format_count(len(from_status) + len(logged), 'message')} in {format_count(line_count, 'line')}"

@@ -8,6 +8,7 @@ from typing import Final
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
 from corotui.stack.logs.error_ranking import LoggedError
+from corotui.stack.logs.error_rating import Author
 from corotui.stack.messages.dictionary import Message
 
 LOGGED_ERROR: Final = "logged-error"
@@ -30,7 +31,9 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
     elif resource:
         remedies = (retry_remedy(resource),)
     else:
-        manual = "Correct what the message reports. Then run `corotui doctor HOST` to check the cluster."
+        manual = "Correct what the message reports."
+        if error.message.author is Author.STACK:
+            manual += " Then run `corotui doctor HOST` to check the cluster."
         remedies = (Remedy("remove the cause", manual=manual),) if error.gives_reason else ()
     if failure is not None and error.gives_reason and failure.resource:
         sentences.append(f"The {failure.action or 'operation'} of {failure.resource} then failed.")
@@ -48,6 +51,9 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
 
 
 def _occurrence(error: LoggedError) -> str:
+    if error.count > 1 and error.message.milliseconds:
+        when = f" around {error.time_text}" if error.time_text else ""
+        return f"Logged {error.count:,} times. This is the longest delay{when}."
     if error.count > 1:
         return f"Logged {error.count:,} times" + (f", such as on {error.time_text}." if error.time_text else ".")
     return f"Logged on {error.time_text}." if error.time_text else ""

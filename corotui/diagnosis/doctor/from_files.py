@@ -12,11 +12,15 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
+from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.archived_conditions import split_ended
 from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
-from corotui.diagnosis.doctor.conclusions import PartResults, conclude, logged_errors
+from corotui.diagnosis.doctor.conclusions import PartResults, assessed, conclude, logged_errors
 from corotui.diagnosis.doctor.file_incidents import incident_results
+from corotui.diagnosis.doctor.file_subjects import about_entry
 from corotui.diagnosis.doctor.from_cib import diagnose_cib
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
+from corotui.diagnosis.doctor.missing_input import collection_step, unread_outputs
 from corotui.diagnosis.doctor.part_findings import check_parts
 from corotui.diagnosis.doctor.past_events import diagnose_archive
 from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
@@ -30,6 +34,7 @@ from corotui.stack.logs.material import Material
 from corotui.stack.logs.parts import PartKind, TextPart
 from corotui.stack.logs.summary import LogSummary, summarize_log
 from corotui.stack.logs.unpack import is_archive
+from corotui.stack.messages import find_message
 from corotui.stack.pacemaker.files import CibFile, find_cib, open_input
 from corotui.stack.pacemaker.offline import load_cluster, local_shell, with_planned_actions
 from corotui.stack.pacemaker.services import ServiceState
@@ -39,8 +44,6 @@ from corotui.stack.pacemaker.surplus_nodes import surplus_members
 _HEAD = 4096
 _MAX_SKIPPED = 5
 _MAX_QUOTE = 160
-_COLLECT_LOGS = "journalctl -o short-iso-precise --since -1d > $(hostname).log"
-_COLLECT_STATE = "corosync-quorumtool -s > status.txt; cibadmin --query > cib.xml"
 _CibInput = str | tuple[str, BufferedReader]
 _CIB_LIMIT = "A CIB shows neither corosync's votes and links nor the logs of the resource agents."
 
@@ -59,6 +62,16 @@ class FileDiagnosis:
     """False if the files could not have shown every failure, as with logs alone or a status that is cut."""
     recorded: Pacemaker | None = None
     """The state that a CIB has recorded, if the findings are about that state and not about a simulated one."""
+    asks_for_input: bool = False
+    """True if the last of the `limits` is the next step, because the input may not show the cause."""
+
+    @property
+    def guidance(self) -> Guidance:
+        """The step that removes the first problem, if the input shows its cause."""
+        problems = [item for item in self.findings if item.severity is not Severity.INFO and item.role is not Role.RISK]
+        if self.asks_for_input:
+            return NO_GUIDANCE
+        return Guidance(finding=next((finding for finding in problems if finding.remedies), None))
 
 
 async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
@@ -145,7 +158,8 @@ async def _diagnose(
     cib = await _cib_diagnosis(material, containers, surplus, is_needed=not has_text)
     if cib is not None and not has_text:
         limits = [*cib.limits, _CIB_LIMIT, *_skipped(material, parts, used)]
-        return replace(cib, limits=tuple(limits), is_complete=cib.is_complete and not parts.has_unread_status)
+        is_complete = cib.is_complete and not parts.has_unread_status
+        return replace(cib, findings=assessed(cib.findings), limits=tuple(limits), is_complete=is_complete)
     if not has_text:
         raise _nothing_found(paths, material, parts, events)
     has_cib = cib is not None and bool(cib.source)
@@ -153,21 +167,22 @@ async def _diagnose(
     if cib is not None and has_cib:
         parts.pacemaker = _merged(parts.pacemaker, cib.findings, is_same_state=is_recorded)
     incidents, missing = incident_results(events, material.errors, paths, surplus)
-    conclusions = conclude(errors, summary, parts, incidents)
-    notes = (*archived, *missing, *(remembered_node(name, asked) for name, asked in surplus.items()))
-    findings = [*conclusions.findings, *(notes if nodes else ()), *(cib.findings if cib and not has_cib else ())]
-    findings.sort(key=lambda finding: finding.severity.rank)
+    notes = [*archived, *missing, *(remembered_node(name, asked) for name, asked in surplus.items())] if nodes else []
+    notes += cib.findings if cib and not has_cib else ()
+    conclusions = conclude(errors, summary, parts, incidents, notes)
+    findings = conclusions.findings
     is_complete = _shows_state(parts, cib) and not material.has_more_parts
     limits = [*(cib.limits if cib else ()), *_skipped(material, parts, used)]
     if not is_complete:
         limits += _doubts(parts, findings, summary if material.logs and material.errors.is_excerpt else None)
-    if not conclusions.shows_cause and not nodes and (findings or not is_complete):
-        commands = _COLLECT_LOGS if cib and cib.is_complete else f"{_COLLECT_LOGS}; {_COLLECT_STATE}"
+    asks_for_input = not conclusions.shows_cause and not nodes and (bool(findings) or not is_complete)
+    if asks_for_input:
+        step = collection_step(material, has_cib=cib is not None and cib.is_complete, lacks_logs=bool(missing))
         lacks = "may not show the cause" if findings else "does not show the whole state of the cluster"
-        limits.append(f"The input {lacks}. Run `{commands}` on each node, and pass those files too.")
+        limits.append(f"The input {lacks}. Next step: {step}.")
     title = ", ".join(node.name for node in nodes)
     source = _contents(material, checked, nodes, has_cib=has_cib)
-    return FileDiagnosis(title, tuple(findings), source, tuple(limits), is_complete)
+    return FileDiagnosis(title, findings, source, tuple(limits), is_complete, asks_for_input=asks_for_input)
 
 
 def _doubts(parts: PartResults, findings: Sequence[Finding], log: LogSummary | None) -> Iterator[str]:
@@ -228,7 +243,17 @@ def _from_archives(nodes: Sequence[ArchivedNode], parts: PartResults) -> tuple[l
     current, ended = split_ended(nodes)
     findings = diagnose_archive(current)
     parts.corosync += [finding for finding in findings if finding.severity is Severity.ERROR]
-    return [finding for finding in (*findings, *ended) if finding.severity is not Severity.ERROR], covered
+    return [_as_note(finding) for finding in (*findings, *ended) if finding.severity is not Severity.ERROR], covered
+
+
+def _as_note(finding: Finding) -> Finding:
+    """Of the messages in the log of an archive, only one that keeps corosync from working can be a cause."""
+    entry = find_message(finding.code)
+    if entry is None or finding.certain:
+        return finding
+    if {"start", "ring"}.intersection(entry.prevents):
+        return about_entry(finding, entry, finding.node or "")
+    return replace(finding, is_dormant=True)
 
 
 async def _cib_diagnosis(
@@ -250,7 +275,9 @@ async def _cib_diagnosis(
             raise
         remedies = (Remedy("check Pacemaker too", manual=error.next_step),) if error.next_step else ()
         what = "The CIB could not be evaluated, so the configuration of the resources was not checked."
-        unknown = Finding(Severity.WARNING, "pacemaker-unknown", what, why=error.what, remedies=remedies)
+        unknown = Finding(
+            Severity.WARNING, "pacemaker-unknown", what, why=error.what, remedies=remedies, is_dormant=True
+        )
         return FileDiagnosis("", (unknown,), "", is_complete=False)
 
 
@@ -270,7 +297,8 @@ def _contents(material: Material, checked: Sequence[TextPart], nodes: Sequence[A
     kinds = {part.kind for part in checked}
     found = {
         format_count(len(material.logs), "log"): material.logs,
-        "status output": kinds - {PartKind.CONF} or any(node.outputs or node.status for node in nodes),
+        "/etc/hosts": PartKind.HOSTS in kinds,
+        "status output": kinds - {PartKind.CONF, PartKind.HOSTS} or any(node.outputs or node.status for node in nodes),
         "corosync.conf": PartKind.CONF in kinds,
         "the CIB": has_cib,
     }
@@ -286,11 +314,11 @@ def _skipped(material: Material, parts: PartResults, used: Collection[str]) -> l
     known = {*used, *material.cibs, *(part.source for part in parts.skipped)}
     if names := [name for name in material.texts if name not in known]:
         sentences.append(f"Skipped {format_list(names, most=_MAX_SKIPPED)}: no log, status, CIB or error was found.")
-    return sentences
+    return [*sentences, *unread_outputs(material)]
 
 
 def _nothing_found(paths: Sequence[str], material: Material, parts: PartResults, events: LogFiles) -> FileError:
     reasons = "".join(f"{gap.detail}. " for gap in (*material.gaps, *events.gaps)[:3])
-    reasons = next((f"It has {text}. " for text in parts.skipped.values()), reasons)
-    advice = f"Run `{_COLLECT_LOGS}; {_COLLECT_STATE}` on each node, and pass those files"
+    reasons = next((f"Skipped: {text}. " for text in parts.skipped.values()), reasons)
+    advice = " ".join((*unread_outputs(material), f"Next step: {collection_step(material)}"))
     return FileError(", ".join(paths[:5]), f"no log, status output, CIB or corosync.conf was found. {reasons}{advice}")

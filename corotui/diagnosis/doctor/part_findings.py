@@ -2,29 +2,26 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
-from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import Finding, Remedy, Severity
-from corotui.cluster.limits import bounded_conf
 from corotui.cluster.phrasing import format_list
-from corotui.conf.check import check
-from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.document import parse
-from corotui.conf.version import Version
+from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.archives import ArchivedNode
 from corotui.diagnosis.doctor.conclusions import PartResults
 from corotui.diagnosis.doctor.corosync_status import conclusion, explain_links, explain_quorum, read_quorum
 from corotui.diagnosis.doctor.error_findings import entry_remedies
+from corotui.diagnosis.doctor.file_subjects import NEED_COROSYNC, on_host, unit_subject
+from corotui.diagnosis.doctor.saved_conf import conf_findings
+from corotui.diagnosis.doctor.saved_facts import SavedFacts
 from corotui.diagnosis.doctor.saved_status import SavedStatus, read_status
 from corotui.diagnosis.doctor.status_findings import status_findings
-from corotui.diagnosis.doctor.status_picture import compare_statuses, membership_findings
+from corotui.diagnosis.doctor.status_picture import NodeQuorum, compare_statuses, membership_findings
 from corotui.monitor.resource_findings import failures_of
 from corotui.monitor.resources import remembered_node
-from corotui.monitor.tools import QuorumStatus, parse_quorum
+from corotui.monitor.tools import parse_quorum
 from corotui.patterns import regex
 from corotui.ssh.remote_script import text_of
 from corotui.stack.logs.parts import PartKind, TextPart
@@ -32,7 +29,6 @@ from corotui.stack.messages.dictionary import ExplainedMessage
 from corotui.stack.messages.scope import names_stack_unit
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
-_RELEASES: tuple[Version, ...] = (DEFAULT_RELEASE, Version(2, 4, 5), Version(1, 4, 7))
 _UNIT = regex(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)")
 _LEFT_CONSTRAINT = regex(r"\bcli-(?:ban|prefer)-[\w.-]{1,200}?(?=-rule|[^\w.-])")
 _ENTRIES = {
@@ -65,13 +61,16 @@ def check_parts(
     """Return what the parts and the statuses in archives show. The `surplus` nodes are reported elsewhere."""
     results = PartResults()
     statuses = [node.status for node in archived if node.status is not None]
-    outputs = [text_of(node.outputs, "quorumtool") for node in archived]
-    quorums = list(filter(None, map(parse_quorum, outputs)))
+    outputs = [(node, text_of(node.outputs, "quorumtool")) for node in archived]
+    quorums = [NodeQuorum(node.name, quorum) for node, text in outputs if (quorum := parse_quorum(text))]
+    facts = SavedFacts(parts)
     for part in parts:
-        if part.is_whole_conf:
-            results.conf += _conf_findings(part)
-        elif part.kind is PartKind.CONF:
-            results.skipped[part] = "a corosync.conf that is incomplete or has placeholders"
+        if part.kind in (PartKind.ADDRESSES, PartKind.HOSTS):
+            continue
+        if part.kind is PartKind.CONF:
+            results.conf += conf_findings(part, facts)
+            if not part.is_whole_conf:
+                results.skipped[part] = "most checks of a corosync.conf that is incomplete or has placeholders"
         elif part.kind is PartKind.CIB_TEXT:
             results.skipped[part] = "Pacemaker's configuration as text; save it with `cibadmin --query`"
             results.conf += _left_constraints(part)
@@ -84,13 +83,15 @@ def check_parts(
         else:
             results.skipped[part] = "an incomplete status of Pacemaker"
             results.has_unread_status = True
+    results.skipped.update(facts.unused())
     disagreements = list(membership_findings(quorums))
     results.corosync += disagreements
-    results.shows_quorum = not disagreements and any(quorum.quorate is not None for quorum in quorums)
+    read = [quorum.status.quorate is not None for quorum in quorums]
+    results.shows_quorum = not disagreements and any(read)
     picture = compare_statuses(statuses)
     results.statuses = picture.current
     results.doubts = picture.doubts
-    if any(quorum.quorate is None for quorum in quorums) and not results.shows_quorum:
+    if read and not any(read):
         results.doubts += ("The output of corosync does not show whether the cluster has quorum.",)
     results.pacemaker += picture.findings
     confs = [part.text.encode() for part in parts if part.is_whole_conf]
@@ -99,24 +100,6 @@ def check_parts(
         results.pacemaker += [replace(remembered_node(name, None), severity=Severity.WARNING) for name in left]
         _add_status(results, status, (*surplus, *left))
     return results
-
-
-def _conf_findings(part: TextPart) -> list[Finding]:
-    """The release is unknown, so the file is checked for the one that it fits best."""
-    document = parse(bounded_conf(part.text.encode())[0])
-    releases = _RELEASES[:2] if "nodelist" in part.text else _RELEASES
-    if re.search(r"knet|linknumber|link_mode", part.text):
-        releases = _RELEASES[:1]
-    checks = [[as_finding(item, part.offset) for item in check(document, release=release)] for release in releases]
-    best = min(checks, key=_misfit)
-    remedy = Remedy("correct corosync.conf", manual="Run `corotui conf check FILE` for the change.")
-    errors = [replace(finding, remedies=(remedy,)) for finding in best if finding.severity is Severity.ERROR]
-    return errors + [finding for finding in best if finding.severity is Severity.WARNING]
-
-
-def _misfit(findings: Sequence[Finding]) -> tuple[bool, int]:
-    errors = [finding.code for finding in findings if finding.severity is Severity.ERROR]
-    return "conf-older-release" in errors, len(errors)
 
 
 def _left_constraints(part: TextPart) -> Iterator[Finding]:
@@ -146,10 +129,20 @@ def _unit_findings(part: TextPart) -> Iterator[Finding]:
     elif state == "inactive" and "service; disabled" in settings:
         what += ", and is disabled"
     manual = f"Run `{command('journalctl', '-b', '-u', unit)}` to see why, and then start the unit."
-    yield Finding(Severity.WARNING, "unit-down", f"{what}.", remedies=(Remedy("check the unit", manual=manual),))
+    subject = unit_subject(unit.removesuffix(".service"), part.host)
+    yield Finding(
+        Severity.WARNING,
+        "unit-down",
+        f"{what}.",
+        node=part.host or None,
+        remedies=(Remedy("check the unit", manual=manual),),
+        about=(subject,),
+        breaks=on_host(part.host, *NEED_COROSYNC) if subject.part is Part.COROSYNC else (),
+        role=Role.PROBLEM,
+    )
 
 
-def _add_corosync(results: PartResults, part: TextPart) -> list[QuorumStatus]:
+def _add_corosync(results: PartResults, part: TextPart) -> list[NodeQuorum]:
     """Add what the output of one node shows, and return its quorum for the comparison with the others."""
     lines = list(filter(None, map(str.strip, part.lines)))
     quorum = read_quorum(lines) if part.kind is PartKind.QUORUM else None
@@ -159,8 +152,9 @@ def _add_corosync(results: PartResults, part: TextPart) -> list[QuorumStatus]:
         if entry.severity != "info":
             code = _CODES.get(entry.key, entry.key.removeprefix("status "))
             finding = Finding(Severity(entry.severity), code, found.sentence, why=entry.means)
-            results.corosync.append(replace(finding, remedies=entry_remedies(entry)))
-    return [] if quorum is None else [quorum]
+            about = () if entry.part is Part.OTHER else (Subject(entry.part),)
+            results.corosync.append(replace(finding, remedies=entry_remedies(entry), about=about))
+    return [] if quorum is None else [NodeQuorum(part.host, quorum)]
 
 
 def _add_status(results: PartResults, status: SavedStatus, surplus: Collection[str]) -> None:
@@ -172,6 +166,7 @@ def _add_status(results: PartResults, status: SavedStatus, surplus: Collection[s
     results.entries += _entries(status, findings)
     results.has_exit_reason = results.has_exit_reason or status.has_exit_reason
     results.failed.update(failure.resource for failure in state.failures)
+    results.stopped.update(resource.name for resource in state.missing)
     for resource in state.resources:
         if resource.failed or resource.name in results.failed:
             results.failed.update((resource.name, resource.agent.rpartition(":")[2]))

@@ -10,7 +10,10 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.redaction import redact
+from corotui.cluster.short_names import comparable_name
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.error_findings import retry_remedy
+from corotui.diagnosis.doctor.file_subjects import SOME_NODE, STOPPED_RESOURCES
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.resource_findings import INSTANCE_MISSING, STANDBY_UNFIT, failure_evidence, failures_of
@@ -77,6 +80,7 @@ def _no_controller() -> Finding:
         "Pacemaker has no designated controller (DC), so the states of nodes and resources are unknown.",
         why="This is normal only for about 20 s after Pacemaker starts.",
         remedies=(Remedy("check Pacemaker", manual=manual),),
+        about=(Subject(Part.PACEMAKER, SOME_NODE),),
     )
 
 
@@ -99,6 +103,8 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     state = status.state
     if finding.code == "node-unclean":
         return _unclean(status, finding)
+    if finding.code in (*_FAILURE_CODES, "resource-stopped", "resource-not-promoted"):
+        finding = replace(finding, about=(_resource_subject(state, finding),))
     if finding.code in _FAILURE_CODES and finding.evidence:
         finding = _with_failure_first(finding)
     elif finding.code in ("resource-stopped", "resource-not-promoted") and not status.shows_quorum:
@@ -115,6 +121,17 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     if is_down and finding.code in ("resource-failed", "resource-stopped"):
         return replace(finding, severity=Severity.ERROR)
     return finding
+
+
+def _resource_subject(state: Pacemaker, finding: Finding) -> Subject:
+    """The checks do not state the resource of a finding, but its evidence has the failures of that resource."""
+    for name in dict.fromkeys(failure.resource for failure in state.failures):
+        if finding.evidence == failure_evidence(failures_of(state, name)):
+            return Subject(Part.RESOURCE, name)
+    failed = [resource.name for resource in state.resources if resource.failed or resource.blocked]
+    if finding.code not in _FAILURE_CODES:
+        return STOPPED_RESOURCES
+    return Subject(Part.RESOURCE, failed[0] if len(failed) == 1 else "")
 
 
 def _is_proven(status: SavedStatus, code: str) -> bool:
@@ -158,16 +175,18 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
         manual = "Run `corosync-quorumtool -s` on each node. Start corosync, or repair the network between them."
         why = "By default, Pacemaker then runs no resources and fences no node."
         remedy = Remedy("restore the missing votes", manual=manual)
-        yield Finding(Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,))
+        breaks = () if state.may_run_resources else (STOPPED_RESOURCES,)
+        yield Finding(Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,), breaks=breaks)
     if status.lacks_fence_device:
         what = "Fencing is enabled, but no fence device is configured, so Pacemaker starts no resources."
         remedy = Remedy("configure fencing", manual="Run `corotui fencing add`, or configure SBD.")
-        yield Finding(Severity.ERROR, "node-unfenceable", what, remedies=(remedy,))
+        yield Finding(Severity.ERROR, "node-unfenceable", what, remedies=(remedy,), breaks=(STOPPED_RESOURCES,))
     for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
         if names := [node.name for node in state.members if node.state == word]:
             what = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'} {word} in Pacemaker."
             remedy = Remedy("check the node", manual=f"Run `systemctl status corosync pacemaker` on {names[0]}.")
-            yield Finding(Severity.WARNING, code, what, remedies=(remedy,))
+            about = subjects_on(map(comparable_name, names), Part.PACEMAKER)
+            yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about)
     unclean = {node.name for node in state.nodes if node.unclean}
     if failures := [failure for failure in state.fence_failures if failure.resource not in unclean]:
         what = f"An attempt to fence {failures[0].resource} has failed."
@@ -191,6 +210,7 @@ def _other_failures(state: Pacemaker) -> Iterator[Finding]:
             why="By default, it may not run there until the failure is cleared." if first.task == "start" else "",
             evidence=failure_evidence(failures[1:]),
             remedies=(retry_remedy(name),),
+            about=(Subject(Part.RESOURCE, name),),
         )
 
 
@@ -228,6 +248,7 @@ def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
                 f"{item.resource} has the fail count {format_score(item.failures)} on {item.node}.",
                 why="It may not run there until the failure is cleared." if is_banned else "",
                 remedies=(retry_remedy(item.resource),),
+                about=(Subject(Part.RESOURCE, item.resource),),
             )
 
 

@@ -3,11 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import combinations, islice
+from typing import NamedTuple
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import PROBLEMS_ENDED, SPLIT_BRAIN, VIEWS_DISAGREE, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import (
+    PROBLEMS_ENDED,
+    SEPARATE_RINGS,
+    SPLIT_BRAIN,
+    VIEWS_DISAGREE,
+    Evidence,
+    Finding,
+    Remedy,
+    Severity,
+)
 from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
+from corotui.cluster.short_names import comparable_name
+from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.corosync_status import lists_all_members
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.diagnosis.doctor.status_findings import status_findings
@@ -24,6 +37,24 @@ _SPLIT_REMEDY = Remedy(
     "stop one side",
     manual="Decide which side has the data to keep. Power off the other side before you repair the network.",
 )
+_APART_REMEDY = Remedy(
+    "find what blocks corosync's packets",
+    manual="Check the firewalls for UDP 5405, that no node's name resolves to a loopback address, and that "
+    "corosync.conf and the authkey are the same on all nodes. `corotui doctor HOST` checks all of these.",
+)
+_SEPARATE_REMEDY = Remedy(
+    "give the nodes one configuration",
+    manual="If they should be one cluster, compare their corosync.conf. Each must list all nodes, and corosync must "
+    "have been restarted with it. The package's default file lists only the node itself.",
+)
+
+
+class NodeQuorum(NamedTuple):
+    """The output of `corosync-quorumtool` on one node."""
+
+    host: str
+    """Empty if it is unknown."""
+    status: QuorumStatus
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +75,16 @@ def compare_statuses(statuses: Sequence[SavedStatus]) -> StatusPicture:
     current: list[SavedStatus] = []
     for status in sorted(statuses, key=lambda item: not item.is_whole):
         (replaced if any(_replaces(new, status) for new in statuses) else current).append(status)
-    splits = islice((finding for pair in combinations(current, 2) for finding in _split(*pair)), _MAX_QUOTED)
-    doubts: list[str] = []
+    splits = list(islice((finding for pair in combinations(current, 2) for finding in _split(*pair)), _MAX_QUOTED))
+    separate = list(_separate_clusters(current))
+    doubts = ["The statuses are not from one cluster."] if separate else []
     for status in current:
         if not any(other.is_whole and other is not status and _is_same_view(other, status) for other in current):
             doubts += _gaps(status)
         doubts += _unclear_resources(status)
-    return StatusPicture(tuple(current), (*splits, *_ended(replaced)), tuple(dict.fromkeys(doubts)))
+    return StatusPicture(
+        tuple(current), (*(splits or _partitions(current)), *separate, *_ended(replaced)), tuple(dict.fromkeys(doubts))
+    )
 
 
 def _distance(first: SavedStatus, second: SavedStatus) -> float:
@@ -98,7 +132,7 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
     running = f"{format_list(twice, most=4)} {'runs' if len(twice) == 1 else 'run'} on {nodes}"
     why = "Each side runs services independently, so their data will diverge."
     if all(side.shows_quorum and side.state.quorate for side in sides):
-        members = ["+".join(node.name for node in side.state.members if node.online) or side.state.dc for side in sides]
+        members = ["+".join(_online(side)) for side in sides]
         what = f"The cluster is split, and both sides have quorum: {format_list(members)}."
         code = SPLIT_BRAIN
         what += f" {running}." if twice else ""
@@ -107,7 +141,69 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
         code = "resource-twice"
     else:
         return
-    yield Finding(Severity.ERROR, code, what, why=why, evidence=times, remedies=(_SPLIT_REMEDY,), certain=is_certain)
+    yield Finding(
+        Severity.ERROR,
+        code,
+        what,
+        why=why,
+        evidence=times,
+        remedies=(_SPLIT_REMEDY,),
+        certain=is_certain,
+        about=(Subject(Part.UNITY),),
+        breaks=_missed_by_others([_online(side) for side in sides]),
+    )
+
+
+def _online(status: SavedStatus) -> tuple[str, ...]:
+    return tuple(node.name for node in status.state.members if node.online) or (status.state.dc,)
+
+
+def _missed_by_others(sides: Sequence[Sequence[str]]) -> tuple[Subject, ...]:
+    """Each side shows the nodes of the others as offline."""
+    return subjects_on([comparable_name(node) for side in sides for node in side], Part.PACEMAKER)
+
+
+def _partitions(statuses: Sequence[SavedStatus]) -> Iterator[Finding]:
+    """Yield one finding for all sides that list each other as offline."""
+    sides: dict[tuple[str, ...], SavedStatus] = {}
+    for first, second in combinations(statuses, 2):
+        is_one_outage = _may_be_same_cluster(first, second) and abs(_distance(first, second)) <= _SAME_OUTAGE
+        if is_one_outage and _are_apart(first.state, second.state):
+            sides |= {_online(first): first, _online(second): second}
+    if sides:
+        times = [status.updated_at or 0.0 for status in sides.values()]
+        is_certain = all(times) and max(times) - min(times) <= _SAME_VISIT
+        lacks_quorum = any(not status.state.quorate for status in sides.values())
+        finding = _apart(["+".join(side) for side in sides], is_certain=is_certain, lacks_quorum=lacks_quorum)
+        yield replace(finding, breaks=_missed_by_others(list(sides)))
+
+
+def _apart(sides: Sequence[str], *, is_certain: bool, lacks_quorum: bool) -> Finding:
+    return Finding(
+        Severity.ERROR if lacks_quorum else Severity.WARNING,
+        "silent-drop",
+        f"corosync runs on {format_list(sides, most=6)}, but they do not reach each other.",
+        remedies=(_APART_REMEDY,),
+        certain=is_certain,
+        about=(Subject(Part.PATH),),
+    )
+
+
+def _separate_clusters(statuses: Sequence[SavedStatus]) -> Iterator[Finding]:
+    """Yield a finding if statuses that do not name different clusters have no node in common."""
+    whole = [status for status in statuses if status.nodes.is_whole and status.state.members]
+    for first, second in combinations(whole, 2):
+        members = [[node.name for node in status.state.members] for status in (first, second)]
+        if _may_be_same_cluster(first, second) and set(members[0]).isdisjoint(members[1]):
+            yield _separate(["+".join(names) for names in members])
+            return
+
+
+def _separate(clusters: Sequence[str]) -> Finding:
+    """It is not an error, because the operator may have pasted two clusters on purpose."""
+    what = f"The statuses show separate clusters, which do not know each other: {format_list(clusters)}."
+    about = (Subject(Part.UNITY),)
+    return Finding(Severity.WARNING, SEPARATE_RINGS, what, remedies=(_SEPARATE_REMEDY,), certain=False, about=about)
 
 
 def _single_places(state: Pacemaker) -> dict[str, list[str]]:
@@ -191,21 +287,34 @@ def _is_recorded(resource: Resource, recorded: Pacemaker) -> bool:
     return len(states) == 1
 
 
-def membership_findings(quorums: Sequence[QuorumStatus]) -> Iterator[Finding]:
+def membership_findings(quorums: Sequence[NodeQuorum]) -> Iterator[Finding]:
     """Yield a finding if two nodes list different members. These lists have no reliable time."""
-    for first, second in combinations([item for item in quorums if lists_all_members(item) and item.node_id], 2):
-        members = [sorted(member.node_id for member in item.members) for item in (first, second)]
-        if first.node_id == second.node_id or members[0] == members[1]:
+    listed = [quorum for quorum in quorums if lists_all_members(quorum.status) and quorum.status.node_id]
+    for one, other in combinations(listed, 2):
+        first = one.status
+        second = other.status
+        members = [_member_ids(first), _member_ids(second)]
+        if first.node_id == second.node_id:
+            if one.host and other.host and comparable_name(one.host) != comparable_name(other.host):
+                yield _separate([one.host, other.host])  # one cluster cannot have a node ID twice
+                return
             continue
-        views = [
-            f"node {item.node_id} lists {'+'.join(map(str, own))}"
-            for item, own in zip((first, second), members, strict=True)
-        ]
-        if first.quorate and second.quorate and set(members[0]).isdisjoint(members[1]):
+        if members[0] == members[1]:
+            continue
+        views = [f"node {item.node_id} lists {'+'.join(_member_ids(item))}" for item in (first, second)]
+        are_apart = set(members[0]).isdisjoint(members[1])
+        if are_apart and first.quorate and second.quorate:
             what = f"The cluster is split, and both sides have quorum: {format_list(views)}."
             yield Finding(Severity.ERROR, SPLIT_BRAIN, what, remedies=(_SPLIT_REMEDY,), certain=False)
+        elif are_apart and False in (first.quorate, second.quorate):
+            sides = dict.fromkeys(f"node {'+'.join(_member_ids(quorum.status))}" for quorum in listed)
+            yield _apart(list(sides), is_certain=False, lacks_quorum=True)
         else:
             what = f"The nodes disagree about the members: {format_list(views)}."
             why = "The outputs are from different moments, or the cluster is split."
             yield Finding(Severity.WARNING, VIEWS_DISAGREE, what, why=why, certain=False)
         return
+
+
+def _member_ids(status: QuorumStatus) -> list[str]:
+    return [str(node_id) for node_id in sorted(member.node_id for member in status.members)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from corotui.cluster.phrasing import format_clock
 from corotui.diagnosis.incidents.model import Prevention, PreventionKind, Unknown, UnknownKind
 from corotui.diagnosis.incidents.time_text import format_seconds
+from corotui.stack.messages import explain_with_codes
 from corotui.stack.pacemaker.values import INFINITY, format_score
 
 # The placeholders are fields of Prevention.
@@ -143,6 +144,8 @@ _UNKNOWNS = {
 def prevention_text(prevention: Prevention) -> str:
     """Describe a measure."""
     kind = prevention.kind
+    if kind is PreventionKind.INVESTIGATE_DAEMON and (meaning := _exit_code_text(prevention)):
+        return meaning
     node = prevention.node or ("each missing node" if kind is PreventionKind.READ_LOG else "the nodes")
     timeout = f"the timeout of {format_seconds(prevention.seconds)}" if prevention.seconds else "its timeout"
     template = _PREVENTION[kind]
@@ -169,3 +172,15 @@ def unknown_text(unknown: Unknown) -> str:
         direction="later" if seconds > 0 else "earlier",
         time=format_clock(unknown.at or 0.0),
     )
+
+
+def _exit_code_text(prevention: Prevention) -> str:
+    """Return what the exit code of corosync means, or "". A program that exits leaves no core dump."""
+    if prevention.subject != "corosync":
+        return ""
+    for found in explain_with_codes(prevention.evidence[-1].line.text):
+        entry = found.message
+        if entry.key.startswith("exit "):
+            steps = f" Next steps: {'; '.join(entry.next_steps)}." if entry.next_steps else ""
+            return f"{entry.means}{steps}"
+    return ""

@@ -129,6 +129,8 @@ def _node_failure(loss: Loss) -> Trigger:
         found = [trigger for node in suspects if (trigger := check(loss, node))]
         if not found and check is _stop_or_crash:  # a node's departure can cost the others their quorum
             found = [trigger for node in others if (trigger := check(loss, node))]
+        if not found and check is _interface:
+            found = [trigger for node in _cut_off_witnesses(loss, suspects) if (trigger := check(loss, node))]
         if found:
             return min(found, key=lambda trigger: trigger.at)
     return controller or _votes(loss) or infer_trigger(loss, suspects[0] if suspects else "")
@@ -145,6 +147,14 @@ def _suspects(loss: Loss) -> list[str]:
     targets = [fencing.target for fencing in loss.fencings]
     inquorate = [event.node for event in loss.episode.of(Signal.LOSS) if event.kind is LogKind.QUORUM_LOST]
     return list(dict.fromkeys([*own, *fenced, *targets, *rebooted, *inquorate])) or _token_suspects(loss)
+
+
+def _cut_off_witnesses(loss: Loss, suspects: Sequence[str]) -> list[str]:
+    """Return the nodes that lost quorum with the suspects. Of two nodes, each accuses the other, whichever failed."""
+    inquorate = [event.node for event in loss.episode.of(Signal.LOSS) if event.kind is LogKind.QUORUM_LOST]
+    if any(loss.silence(node) and not loss.signs_of_life(node) for node in suspects):
+        return []  # a node that goes down takes the carrier of a direct cable with it
+    return [node for node in dict.fromkeys(inquorate) if node not in suspects]
 
 
 def _token_suspects(loss: Loss) -> list[str]:

@@ -21,6 +21,7 @@ _WORDS = PhraseSearch(
         *("exit", "kill", "in use", "corrupt", "exception", "expired", "mismatch", "illegal", "malformed", "incompat"),
         *("insuffic", "exceed", "must ", "bad ", "wrong", "abort", "masked", "read-only", "too ", "of memory", "segf"),
         *("unreachable", "blocked", "output [", "differ", "unsupported", "conflict", "duplicate", "brain", "stale"),
+        "already ",
     )
 )
 """A quick test, on lower-case text, for the lines that `gravity` can rate."""

@@ -126,6 +126,12 @@ def yearless_time(local_seconds: float) -> float:
     return _without_year(stamp_of(local_seconds))
 
 
+def time_of_line(line: str) -> float | None:
+    """Return the `yearless_time` of a line, or None if it has no time."""
+    stamp = split_message(line).stamp
+    return None if stamp is None else _without_year(stamp)
+
+
 def _without_year(stamp: Stamp) -> float:
     return stamp._replace(year=None).wall(_LEAP_YEAR)
 
@@ -164,7 +170,10 @@ def related_errors(errors: Sequence[LoggedError], failed: Collection[str] = ()) 
 
 
 def best_first(errors: Iterable[LoggedError]) -> list[LoggedError]:
-    """Return the best occurrence of each message. Of equal ones, the first of the latest episode wins."""
+    """Return the best occurrence of each message.
+
+    Of equal ones, the first of the latest episode wins, or the longest if the message states a delay.
+    """
     keyed = []
     episode = 0
     previous = 0.0
@@ -176,7 +185,10 @@ def best_first(errors: Iterable[LoggedError]) -> list[LoggedError]:
     distinct: dict[str, LoggedError] = {}
     for _, error in sorted(keyed, key=lambda pair: pair[0]):
         entry = error.message.entry
-        distinct.setdefault(entry.key if entry else _NUMBER.sub("", error.message.text), error)
+        key = entry.key if entry else _NUMBER.sub("", error.message.text)
+        best = distinct.setdefault(key, error)
+        if error.message.milliseconds > best.message.milliseconds and error.is_near(best):
+            distinct[key] = replace(error, score=best.score)
     return list(distinct.values())
 
 

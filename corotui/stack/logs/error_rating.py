@@ -29,6 +29,7 @@ _REACTION = regex(
 """How Pacemaker and pmxcfs react when a node or another daemon has gone, also in a clean stop."""
 _OPERATION = regex(r"(?<![\w.-])([\w.-]+?)(?::\d+)?_(?:start|stop|monitor|promote|demote|migrate_to)_\d+")
 _FENCE_AGENT = regex(r"\bfence_[a-z0-9_]+?(?=_(?:monitor|reboot|off|on|list|status)_|\b)")
+_NUMBER = regex(r"[0-9]{1,12}(?:\.[0-9]{1,6})?")
 _FUNCTION = regex(r"^(?:\[[a-z]+\] [a-z]+: )?(?:[a-z]\w*_\w+:\s+)?")
 _CLUSTER_STORAGE = regex(r"(?i)(?:block )?(?:drbd|dlm|gfs2|ocfs2|o2net)")
 _PROSE = regex(r"\bI\b(?!/)|(?i:\b(?:we|my|our|me|thanks|hello|hi|anyone|seems?|following)\b)|[?:]$")
@@ -86,6 +87,8 @@ class RatedMessage:
     entry: Message | None = None
     is_faint: bool = False
     """True if the program has not marked the message as a problem. It counts only near a failure or in an excerpt."""
+    milliseconds: float = 0.0
+    """The delay that a known message states."""
 
 
 def is_symptom(entry: Message) -> bool:
@@ -183,7 +186,9 @@ def _of_stack(program: str, text: str) -> RatedMessage:
             author, program, words, rating, event.resource, event.action, event.target, is_failure, entry
         )
     resource, action, node = (known.values.get(name, "") if known else "" for name in ("resource", "action", "node"))
-    return RatedMessage(author, program, words, rating, resource, action, node, is_failure, entry)
+    delay = _NUMBER.match(known.values.get("ms", "")) if known else None
+    rated = RatedMessage(author, program, words, rating, resource, action, node, is_failure, entry)
+    return replace(rated, milliseconds=float(delay[0])) if delay else rated
 
 
 def _author(program: str, text: str, entry: Message | None) -> Author:

@@ -34,6 +34,7 @@ from corotui.stack.logs.reader import LogReader, TextForm
 from corotui.stack.logs.report_dates import ReportDates
 from corotui.stack.logs.scan import LogScanner, key_phrase_search
 from corotui.stack.logs.text_input import BLOCK_SIZE, TextBlock, decode_line, read_chunks
+from corotui.stack.logs.timestamps import DAY, parse_stamp
 from corotui.stack.logs.unpack import (
     DAMAGE,
     STDIN_NAME,
@@ -47,6 +48,7 @@ from corotui.stack.logs.unpack import (
     walk_path,
 )
 
+_FAILED_SINCE = regex(rb"Active: (?:failed|inactive) \([^)\n]{0,40}\) since \w{3} ([0-9-]{10} [0-9:]{8})")
 _MAX_GAPS = 50
 _MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
 _STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
@@ -112,6 +114,15 @@ def visit_files(
             raise FileError(path, f"cannot be read: {error.strerror}") from error
         except InputLimitError as error:
             raise FileError(path, f"exceeds the limit of {error.limit}; pass only the logs of the incident") from error
+
+
+def dated_place(place: ArchivePlace, start: bytes) -> ArchivePlace:
+    """`systemctl status` prints the year of a unit's failure, but not that of the log lines below it."""
+    match = _FAILED_SINCE.search(start, 0, 1 << 16)
+    found = parse_stamp(match[1].decode()) if match else None
+    if found is None or found[0].year is None:
+        return place
+    return replace(place, modified=min(place.modified, found[0].wall(found[0].year) + 183 * DAY))
 
 
 def is_corotui_report(start: bytes) -> bool:
@@ -197,7 +208,7 @@ class LogFiles:
             if is_corotui_report(first):
                 self._add_report(place, b"".join(islice(chain([first], chunks), _MAX_REPORT_BLOCKS)))
             else:
-                self._add_log(place, role, LogReader(chain([first], chunks)), node_of(place.path))
+                self._add_log(dated_place(place, first), role, LogReader(chain([first], chunks)), node_of(place.path))
 
     def _add_log(self, place: ArchivePlace, role: FileRole, reader: LogReader, node: str) -> None:
         deque(self.scan(place, role, reader, node), maxlen=0)

@@ -10,8 +10,9 @@ from pathlib import PurePosixPath
 
 from corotui.patterns import regex
 from corotui.stack.logs.error_lines import ErrorCollector
-from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report, visit_files
-from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.error_rating import rate
+from corotui.stack.logs.files import LogFiles, LogInput, dated_place, is_corotui_report, visit_files
+from corotui.stack.logs.formats import parse_line, split_message
 from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
 from corotui.stack.logs.limits import MAX_CIBS, MAX_PARTS
 from corotui.stack.logs.line_order import is_newest_first
@@ -19,8 +20,9 @@ from corotui.stack.logs.model import GapKind, LogGap
 from corotui.stack.logs.parser import can_log_events
 from corotui.stack.logs.parts import STATUS_MARKER, PartKind, TextPart, split_parts
 from corotui.stack.logs.passwords import learn_passwords
+from corotui.stack.logs.prompts import command_outputs
 from corotui.stack.logs.reader import LogReader
-from corotui.stack.logs.summary import LogSummarizer, LogSummary
+from corotui.stack.logs.summary import LogSummarizer, LogSummary, explain_log_line
 from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, decode_line, read_chunks, split_lines
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
 
@@ -34,6 +36,7 @@ _MAX_NOTE = 1 << 15
 _LAST_CHUNKS = 2  # a status can span two
 _CIB_START = regex(rb"<cib[\s>]+[\w-]+=|<(?:cib|configuration)>[\s>]*<")
 _CIB_ROOT = regex(rb"<cib\s")
+_PROXMOX = regex(rb"\b(?:pve|pmxcfs|[Pp]roxmox|vzdump|vmbr[0-9]|Config Version: )")
 _STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
 
 
@@ -53,6 +56,9 @@ class Material:
         """The names of the files that have log lines."""
         self.texts: list[str] = []
         """The names of all files that were opened."""
+        self.unread_commands: list[str] = []
+        """The pasted commands of whose output nothing was understood."""
+        self.mentions_proxmox = False
         self.errors = ErrorCollector(are_picked=not has_known_layout)
         self._events = events
         self._has_known_layout = has_known_layout
@@ -113,6 +119,7 @@ class Material:
             return
         if takes_any_text:
             self.texts.append(place.name)
+        self.mentions_proxmox |= _PROXMOX.search(first, 0, _SAMPLE) is not None
         if role is FileRole.CONF:
             self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(first).splitlines()))])
             if first != raw:
@@ -122,6 +129,7 @@ class Material:
         if takes_any_text:
             chunks = self._without_parts(place.name, self._without_cib(place.name, chunks))
         reader = LogReader(chunks)
+        place = dated_place(place, first)
         blocks = (
             reader.blocks() if self._events is None else self._events.scan(place, role, reader, node_of(place.path))
         )
@@ -158,6 +166,8 @@ class Material:
             if is_early or (STATUS_MARKER in chunk and not self.has_more_parts):
                 parts, rest = split_parts(name, chunk)
                 self._add_parts(parts)
+                if number == 0 and len(chunk) <= _SAMPLE:
+                    self.unread_commands += _unread_commands(rest, parts)
             elif STATUS_MARKER in chunk:  # the search is slow, and later statuses would displace these
                 last.append(chunk)
             yield rest
@@ -211,6 +221,21 @@ class Material:
             held.append(_with_log_lines_reversed(block))
             size += len(block)
         yield from reversed(held)
+
+
+def _unread_commands(rest: bytes, parts: Sequence[TextPart]) -> Iterator[str]:
+    """Yield the commands whose output has no part, no log line and no error. `rest` is a text without its parts."""
+    lines = [decode_line(line) for line in rest.splitlines()]
+    for command, numbers in command_outputs(lines):
+        output = [lines[number].strip() for number in numbers if lines[number].strip()]
+        has_part = any(part.offset in numbers for part in parts)
+        if output and not has_part and not any(map(_is_message, output)):
+            yield command
+
+
+def _is_message(line: str) -> bool:
+    message = split_message(line)
+    return bool(message.program or explain_log_line(line) or rate("", message.text))
 
 
 def _is_inside_cib(chunk: bytes) -> bool:

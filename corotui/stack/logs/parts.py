@@ -11,6 +11,7 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.patterns import regex
 from corotui.stack.logs.formats import MAX_LINE, split_message
+from corotui.stack.logs.prompts import read_prompt
 from corotui.stack.logs.restoring import OutputLine, greatest_widths, joined, may_continue, restored_lines
 from corotui.stack.logs.separators import is_filler
 from corotui.stack.logs.text_input import without_decoration
@@ -20,13 +21,14 @@ _MARKERS = (
     *(b"Current DC", b"ine: [", b"INE: [", b"UNCLEAN", b": standby", b"esources:", b"ctions:", b"): call=", b"(ocf:"),
     *(b"(stonith:", b"(systemd:", b" Set: ", b" returned '", b"Node List", b"Attributes:", b"<summary", b"Summary:"),
     *(b"be executed (", b"primitive ", b"(class=", b"n Constraints:", b"totem", b"nodelist", b"Loaded: "),
+    *(b"ring0_addr", b"corosync_votequorum", b"inet ", b"127.0."),
 )
 """Each part contains one of these."""
 _UNTIMED_LINE = regex(rb"\n(?![A-Z][a-z]{2} [ 0-9]{2} [0-9]|[0-9]{4}-[0-9]{2}-).*")
 STATUS_MARKER: Final = b"Current DC: "
 """Marks a status even if each of its lines begins with a time, as in a log."""
 _PROMPT = regex(r"(?:\[?\w[\w.-]*[@:][^#$]{0,80})?[#$](?: |$)|```")
-_SECTION = r"(?:totem|nodelist|quorum|logging|system|resources|service|amf|aisexec|qb|uidgid|nozzle)\s*\{"
+_SECTION = r"(?:totem|nodelist|node|quorum|logging|system|resources|service|amf|aisexec|qb|uidgid|nozzle)\s*\{"
 _ELISION = regex(r"(?im)\.\.\.|…|<[\w -]+>|\bx{1,3}\.|\.x{1,3}\b|\*\*|\.\*")
 _REMARK = regex(r"[A-Z].{0,100} [a-z]+ .{0,100}[a-z]:")
 """A sentence that introduces another output."""
@@ -54,6 +56,9 @@ class PartKind(Enum):
     CONF = auto()
     CIB_TEXT = auto()
     """The output of `pcs config` or `crm configure show`."""
+    ADDRESSES = auto()
+    """The output of `ip addr` or `ifconfig`."""
+    HOSTS = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +71,8 @@ class TextPart:
     """As the command printed them. Empty lines stand in for the rest of a line that was wrapped."""
     offset: int = 0
     """The number of lines before it in its file."""
+    host: str = ""
+    """The host in the shell prompt before it."""
 
     @property
     def text(self) -> str:
@@ -78,7 +85,12 @@ class TextPart:
             return self.kind is PartKind.CONF
         text = re.sub(r"(?m)^\s*#.*", "", self.text)
         sections = re.findall(r"(?m)^\s*(totem|nodelist|quorum|logging)\s*\{", text)
-        return "totem" in sections and len(sections) > 1 and not _ELISION.search(text)
+        return "totem" in sections and len(sections) > 1 and not is_elided(text)
+
+
+def is_elided(text: str) -> bool:
+    """True if a person has replaced a part of a configuration with dots or a placeholder."""
+    return _ELISION.search(text) is not None
 
 
 class _Form:
@@ -114,7 +126,8 @@ _FORMS = (
         r"|Node:? \S+(?: \(\w+\))?: (?:UNCLEAN|standby|pending|maintenance|online|OFFLINE)"
         r"|\S+\s+\((?:ocf|stonith|systemd|lsb|service):\S+\):|\S+_\d+ on \S+ '"
         r"|\S+ (?:\S+-interval )?\w+ on \S+ (?:returned '|could not be executed))",
-        body=r"[*+] |- (?!partition)|\*\*\*|\d+ (?i:nodes?|resources?) |Last (?:updated|change)|Version: |[\w ()]+: \[ |=+$|WARNINGS:"
+        body=r"[*+] |- (?!partition)|\*\*\*|\d+ (?i:nodes?|resources?) |Last (?:updated|change)|Version: "
+        r"|[\w ()]+: \[ |=+$|WARNINGS:"
         r"|(?:WARNING: )?[Nn]o (?:stonith|(?:in)?active res|resources)|The cluster will not"
         r"|\S+_\d+ \(node=|\S+: migration-threshold|(?:Daemon|PCSD) Status:|\S+: (?:\w+/\w+abled|Online)$"
         r"|(?:Inactive [Rr]esources|Fencing History|Tickets|Operations):|(?:Remote|Guest)Node|(?:\w+ )?[Cc]ontainer",
@@ -142,6 +155,18 @@ _FORMS = (
         r"|[Rr]esource[: ]|\w+ Constraints:|.*\(id: ?\S+\)$",
         once=r"(?!)",
     ),
+    _Form(
+        PartKind.ADDRESSES,
+        start=r"\d+: \S+(?:: <[A-Z_,-]*>|\s+inet6? )|\S+: flags=\d+<|lo\s+UNKNOWN\s|inet 127\.0\.0\.1\b",
+        body=r"inet6? |link/|(?:valid_lft|altname|ether|loop|[RT]X) |\S+\s+(?:UP|DOWN|UNKNOWN|LOWERLAYERDOWN)\b",
+        once=r"1: lo: |lo\s+UNKNOWN|lo: flags",
+    ),
+    _Form(
+        PartKind.HOSTS,
+        start=r"127\.0\.0\.1\s+(?:\S+\s+)*localhost|127\.0\.[1-9]\.\d+\s+[\w.-]+(?:\s+[\w.-]+)?$",
+        body=r"(?:\d+\.\d+\.\d+\.\d+|[0-9a-f]*:[0-9a-f:]+)\s+\w",
+        once=r"127\.0\.0\.1\s+localhost\b",
+    ),
     _Form(PartKind.CONF, start=_SECTION, body=r"\w+\s*\{|\}|[a-z]\w*\s*:|#", once=r"totem|nodelist"),
 )
 _ANY_START = regex("|".join(form.start.pattern for form in _FORMS))
@@ -159,16 +184,20 @@ def split_parts(source: str, data: bytes) -> tuple[list[TextPart], bytes]:
     remaining = Counter(line.numbers.start for line, text in zip(lines, plain, strict=True) if text)
     physical = cleaned.splitlines(keepends=True)
     start = 0
+    host = ""
     while start < len(lines):
         form = _form_starting(plain[start])
         if form is None:
+            if prompt := read_prompt(plain[start]):
+                host = prompt.host
             start += 1
             continue
         own = _own_lines(form, plain, start)
         continuing = _continuing_lines(form, lines, plain, own)
         end = max((*own, *continuing)) + 1
         texts = joined(lines[start:end], {index - start for index in continuing}, _STATUS_WORDS)
-        parts.append(TextPart(form.kind, source, tuple(texts), lines[start].numbers.start))
+        parts.append(TextPart(form.kind, source, tuple(texts), lines[start].numbers.start, host))
+        host = ""  # the next output may be from another terminal
         for index in (*own, *continuing, *(index for index in range(start, end) if not plain[index])):
             numbers = lines[index].numbers
             remaining[numbers.start] -= bool(plain[index])
@@ -201,7 +230,7 @@ def _own_lines(form: _Form, lines: Sequence[str], start: int) -> list[int]:
     interruption = wraps = depth = 0
     for number in range(start, len(lines)):
         line = lines[number]
-        if not line or (form.kind is PartKind.CONF and line.startswith("#")):
+        if not line or (form.kind is PartKind.CONF and line.startswith("#")) or _is_comment_of_hosts(form, line):
             continue
         once = form.once.match(line)
         is_remark = _REMARK.fullmatch(line) and not form.body.match(line)
@@ -225,6 +254,11 @@ def _own_lines(form: _Form, lines: Sequence[str], start: int) -> list[int]:
     return own
 
 
+def _is_comment_of_hosts(form: _Form, line: str) -> bool:
+    """A command after a bare prompt looks the same, but its output then ends the part."""
+    return form.kind is PartKind.HOSTS and line.startswith("#")
+
+
 def _begins_other_text(form: _Form, line: str) -> bool:
     return bool(_PROMPT.match(line) or _form_starting(line) not in (None, form) or split_message(line).stamp)
 
@@ -235,6 +269,8 @@ def _continuing_lines(form: _Form, lines: Sequence[OutputLine], plain: Sequence[
     widths = greatest_widths(lines[number] for number in firsts)
     if form.kind is PartKind.CONF:
         firsts = firsts[len(own) :]  # any other bare word is an error in the file
+    elif form.kind is PartKind.HOSTS:
+        firsts = []  # the words of a remark would count as names
     continuing = set()
     for first in firsts:
         for number in range(first + 1, min(first + 1 + _MAX_WRAPS, len(lines))):

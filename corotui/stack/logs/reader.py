@@ -12,11 +12,13 @@ from itertools import chain
 
 from corotui.patterns import regex
 from corotui.stack.logs.cut_lines import trim_cut_lines
+from corotui.stack.logs.error_lines import MAX_EXCERPT
 from corotui.stack.logs.exports import csv_records, find_csv_header, is_json_export, json_records, starts_like_json
 from corotui.stack.logs.formats import find_stamp
 from corotui.stack.logs.journal_records import has_journal_fields, journal_records
 from corotui.stack.logs.markup import decode_html, decode_quoted_printable, inner_starts, remove_line_marks, unframe
 from corotui.stack.logs.records import LogRecord, record_lines
+from corotui.stack.logs.retyping import restore_messages
 from corotui.stack.logs.separators import is_filler, is_separator
 from corotui.stack.logs.text_input import (
     TextBlock,
@@ -121,6 +123,8 @@ class LogReader:
         for block in _with_whole_log_lines(blocks):
             lines = _sample(block, is_thorough=is_doubtful)
             repaired, cut_count = _repair(lines)
+            if block.number == 1 and len(block.data) <= _FIRST_SAMPLE and len(lines) <= MAX_EXCERPT:
+                repaired = restore_messages(repaired)  # nobody retypes a long log
             is_doubtful = repaired != lines
             if not is_doubtful:
                 self._count(lines, block)

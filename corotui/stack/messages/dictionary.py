@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from corotui.classes import dataclass
+from corotui.cluster.subject import Part
 from corotui.conf.version import Version, version_or_none
 from corotui.patterns import regex
 
@@ -38,19 +39,20 @@ class Template:
         self.text = text
         self.length = sum(map(len, parts[::2]))
         """Number of literal characters in the template. Among matching templates, the longest is the most specific."""
-        self._fixed = parts[::2]
+        self.fixed = parts[::2]
+        """The literal text around the placeholders."""
         self._names = parts[1::2]
-        self.longest = max(self._fixed, key=len)
+        self.longest = max(self.fixed, key=len)
         """The longest literal part of the template, used to skip log lines that cannot match."""
 
     def match(self, line: str) -> TemplateMatch | None:
         """Return the first match in `line`, or None."""
-        start = end = line.find(self._fixed[0])
+        start = end = line.find(self.fixed[0])
         if start < 0:
             return None
-        end += len(self._fixed[0])
+        end += len(self.fixed[0])
         values: dict[str, str] = {}
-        for name, fixed in zip(self._names, self._fixed[1:], strict=True):
+        for name, fixed in zip(self._names, self.fixed[1:], strict=True):
             value_end = line.find(fixed, end) if fixed else len(line)
             if value_end < 0:
                 return None
@@ -91,6 +93,8 @@ class Message:
     """Codes of the doctor's findings that this message is evidence for, most common first."""
     prevents: tuple[Prevented, ...] = ()
     """The operations that fail because of this problem: startup, reload, or forming a membership ("ring")."""
+    part: Part = Part.OTHER
+    """What has failed, unless `findings` or a prevented start implies it. The TOML files have it in lower case."""
     role: MessageRole = ""
     """The role of the message: "end" if it reports how the service exited, "consequence" if it repeats a failure.
 
@@ -214,4 +218,6 @@ def load_messages() -> tuple[Message, ...]:
 def _message(key: str, entry: dict[str, Any]) -> Message:
     fields: dict[str, Any] = {name: tuple(value) if isinstance(value, list) else value for name, value in entry.items()}
     fields |= {name: version_or_none(fields[name]) for name in ("since", "until") if name in fields}
+    if "part" in fields:
+        fields["part"] = Part[fields["part"].upper()]
     return Message(key, templates=tuple(map(Template, fields.pop("text", ()))), **fields)

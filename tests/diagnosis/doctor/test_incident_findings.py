@@ -104,7 +104,8 @@ def test_report_keeps_and_shows_its_incidents() -> None:
 def test_archive_lists_only_its_unplanned_incidents(text, expected) -> None:
     files = Mock(log_set=lambda _: log_set(text))
     results, _ = incident_results(files, Mock(wraps=ErrorCollector(), is_excerpt=False), ["report.tar"], ())
-    assert [(finding.code, finding.node) for finding in results.findings] == expected
+    findings = [*(failure.finding for failure in results.failures), *results.others]
+    assert [(finding.code, finding.node) for finding in findings] == expected
 
 
 @pytest.mark.parametrize("code", ["lost-lately", "restarts"])

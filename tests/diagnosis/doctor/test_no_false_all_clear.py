@@ -172,7 +172,7 @@ async def test_conf_has_the_line_numbers_of_its_file_and_fits_an_older_release(t
     nodes = "".join(f"node {{\nring0_addr: 192.0.2.{number}\nnodeid: {number}\n}}\n" for number in range(1, 6))
     totem = "totem {\nconsensus: 6000\nversion: 2\ntoken: 5000\ntransport: udpu\nrrp_mode: none\nsecauth: on\n}\n"
     diagnosis = await diagnose(tmp_path, f"# one\n# two\n{{noformat}}{totem}nodelist {{\n{nodes}}}{{noformat}}")
-    assert (diagnosis.findings[0].code, diagnosis.findings[0].place) == ("conf-consensus-short", "corosync.conf:4")
+    assert (diagnosis.findings[0].code, diagnosis.findings[0].place) == ("conf-consensus-short", "ticket.txt:4")
 
 
 LOST = "corosync[9]:   [TOTEM ] A processor failed, forming new configuration."
