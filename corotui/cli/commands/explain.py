@@ -15,7 +15,8 @@ from corotui.cluster.finding import PROBLEMS_ENDED, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.diagnosis.doctor.conclusions import IncidentResults, PartResults, conclude, logged_errors
+from corotui.diagnosis.doctor.conclusions import conclude, logged_errors
+from corotui.diagnosis.doctor.file_results import IncidentResults, PartResults
 from corotui.diagnosis.doctor.missing_input import unread_outputs
 from corotui.errors import CorotuiError, FileError
 from corotui.manual import manual_hint

@@ -9,7 +9,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Role, Subject, subjects_on
-from corotui.diagnosis.doctor.conclusions import LOSS_LEAD, IncidentResults, LoggedFailure
+from corotui.diagnosis.doctor.file_results import LOSS_LEAD, IncidentResults, LoggedFailure
 from corotui.diagnosis.doctor.file_subjects import node_subject, unit_subject
 from corotui.diagnosis.doctor.incident_findings import incident_finding, missing_logs, unread_logs
 from corotui.diagnosis.incidents.advice_text import prevention_text

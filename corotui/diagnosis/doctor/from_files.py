@@ -15,8 +15,10 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.archived_conditions import split_ended
 from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
-from corotui.diagnosis.doctor.conclusions import PartResults, assessed, conclude, logged_errors
+from corotui.diagnosis.doctor.conclusions import conclude, logged_errors
 from corotui.diagnosis.doctor.file_incidents import incident_results
+from corotui.diagnosis.doctor.file_order import assessed
+from corotui.diagnosis.doctor.file_results import PartResults
 from corotui.diagnosis.doctor.file_subjects import about_entry
 from corotui.diagnosis.doctor.from_cib import diagnose_cib
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance

@@ -10,9 +10,9 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.archives import ArchivedNode
-from corotui.diagnosis.doctor.conclusions import PartResults
 from corotui.diagnosis.doctor.corosync_status import conclusion, explain_links, explain_quorum, read_quorum
 from corotui.diagnosis.doctor.error_findings import entry_remedies
+from corotui.diagnosis.doctor.file_results import PartResults
 from corotui.diagnosis.doctor.file_subjects import NEED_COROSYNC, on_host, unit_subject
 from corotui.diagnosis.doctor.saved_conf import conf_findings
 from corotui.diagnosis.doctor.saved_facts import SavedFacts

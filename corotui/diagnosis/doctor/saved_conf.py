@@ -96,14 +96,14 @@ def _has_whole_nodes(lines: Sequence[str]) -> bool:
 
 
 def _finding(diagnostic: Diagnostic, part: TextPart, document: Document, environment: Environment) -> Finding:
-    finding = as_finding(diagnostic)
-    is_embedded = part.offset > 0 or not part.is_whole_conf
+    line = diagnostic.line + part.offset
+    if not part.is_whole_conf and _lacks_nodelist(part.lines):
+        line -= 1  # `_completed` has added a line
+    is_embedded = not part.is_whole_conf or (part.offset > 0 and not part.source.endswith(".conf"))
+    name = "corosync.conf"
     if is_embedded:
-        line = diagnostic.line + part.offset
-        if not part.is_whole_conf and _lacks_nodelist(part.lines):
-            line -= 1  # `_completed` has added a line
         name = "input" if part.source in ("-", "the text") else PurePosixPath(part.source).name
-        finding = replace(finding, place=f"{name}:{line}")
+    finding = replace(as_finding(diagnostic), place=f"{name}:{line}")
     node = next((node.name for node in conf_nodes(document) if node.line == diagnostic.line), "")
     finding = replace(finding, node=node or None, about=(Subject(Part.OTHER),))
     if diagnostic.code == "two-node-missing":

@@ -162,14 +162,14 @@ class Material:
         last: deque[bytes] = deque(maxlen=_LAST_CHUNKS)
         for number, chunk in enumerate(chunks):
             rest = chunk
-            is_early = number < _CHUNKS_WITH_PARTS
-            if is_early or (STATUS_MARKER in chunk and not self.has_more_parts):
+            is_searched = number < _CHUNKS_WITH_PARTS or STATUS_MARKER in chunk
+            if is_searched and number and self.has_more_parts:  # the search is slow, and later parts displace these
+                last.append(chunk)
+            elif is_searched:
                 parts, rest = split_parts(name, chunk)
                 self._add_parts(parts)
                 if number == 0 and len(chunk) <= _SAMPLE:
                     self.unread_commands += _unread_commands(rest, parts)
-            elif STATUS_MARKER in chunk:  # the search is slow, and later statuses would displace these
-                last.append(chunk)
             yield rest
         self._add_parts(split_parts(name, b"".join(last))[0])
 

@@ -28,7 +28,7 @@ NO_KEY = "corosync[9]:   [MAIN  ] Could not open /etc/corosync/authkey: No such 
 EXITED = "systemd[1]: corosync.service: Main process exited, code=exited, status={}/n/a"
 PMXCFS = "pmxcfs[5]: [quorum] crit: quorum_initialize failed: 2"
 ADDRESSES = {
-    "long": "1: lo: <LOOPBACK,UP,LOWER_UP> mtu 65536\n    link/loopback 00:00:00:00:00:00\n    inet 127.0.0.1/8 scope host"
+    "long": "1: lo: <LOOPBACK,UP,LOWER_UP> mtu 65536\n    link/loopback 00:00:00:00:00:00\n    inet 127.0.0.1/8"
     "\n2: ens3: <BROADCAST,UP,LOWER_UP> mtu 1500\n    inet {}/24 scope global ens3\n       valid_lft forever\n",
     "one line": "1: lo    inet 127.0.0.1/8 scope host lo\n2: ens3    inet {}/24 scope global ens3\n",
     "brief": "lo               UNKNOWN        127.0.0.1/8 ::1/128\nens3             UP             {}/24\n",
@@ -94,7 +94,7 @@ ONE_FAILURE = {
     "carrier": (timed(CARRIER_LOST, *LOSS, CARRIER_BACK), "kernel-link-down"),
     "carrier without times": (untimed(CARRIER_LOST, *LOSS, CARRIER_BACK), "kernel-link-down"),
     "pause without times": (
-        untimed(*LOSS, "corosync[9]:   [MAIN  ] Corosync main process was not scheduled for 9000.1 ms (threshold is 8)"),
+        untimed(*LOSS, "corosync[9]:   [MAIN  ] Corosync main process was not scheduled for 9000 ms (threshold is 8)"),
         "not-scheduled",
     ),
     "wrong key below a status": (
@@ -104,6 +104,11 @@ ONE_FAILURE = {
     ),
     "symptoms in reverse": (
         untimed("pmxcfs[5]: [status] notice: node lost quorum", LOSS[4], LOSS[0]),
+        "link-down",
+    ),
+    "carrier without a new membership": (untimed(LOSS[0], CARRIER_LOST, CARRIER_BACK), "kernel-link-down"),
+    "pmxcfs above corosync": (
+        untimed("pmxcfs[5]: [dcdb] crit: unable to write the entry: Permission denied", LOSS[0]),
         "link-down",
     ),
     "links and quorum": (quorumtool(1, (1,), expected=2) + cfgtool("disconnected"), "link-down"),
@@ -204,12 +209,15 @@ async def test_unread_command_is_named_without_its_arguments(tmp_path: Path) -> 
     ("text", "code"),
     [
         (
-            "[TOTEM ] new config has different address for link 1 (addr changed\nfrom 192.168.5.1 to 192.168.6.1)."
-            "\nInternal value was NOT changed.\n",
+            untimed(
+                "[TOTEM ] new config has different address for link 1 (addr changed",
+                "from 192.168.5.1 to 192.168.6.1).",
+                "Internal value was NOT changed.",
+            ),
             "link-not-changed",
         ),
         ("> [TOTEM ] Token has not been\n> received in 2250 ms\n", "token-late"),
-        ("corosync[9]: [MAIN  ] Could not open\n     /etc/corosync/authkey: No such file or directory\n", "key-unreadable"),
+        ("[MAIN  ] Could not open\n     /etc/corosync/authkey: No such file or directory\n", "key-unreadable"),
         ("corosync: another corosync instance is  already running\n", "already-running"),
         ("[TOTEM] Totem is unable to form a cluster, because of an operating system\nor network fault\n", "no-ring"),
         ("* this host already contains virtual guests\nCheck if node may join a cluster failed!\n", "pve-join-guests"),

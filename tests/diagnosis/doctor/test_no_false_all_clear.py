@@ -276,13 +276,10 @@ async def test_list_with_hyphens_is_read(tmp_path: Path) -> None:
     assert errors(await diagnose(tmp_path, text))["resource-not-promoted"]
 
 
-@pytest.mark.parametrize("searched", [0, 12])
-async def test_limit_keeps_the_last_statuses_and_the_other_parts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, searched: int
-) -> None:
-    monkeypatch.setattr("corotui.stack.logs.material._CHUNKS_WITH_PARTS", searched)
+@pytest.mark.parametrize("padding", [0, 1 << 20])
+async def test_limit_keeps_the_last_statuses_and_the_other_parts(tmp_path: Path, padding: int) -> None:
     earlier = [status(at=f"{minute // 60:02}:{minute % 60:02}:00") for minute in range(130)]
     unit = "* sbd.service - SBD\n Loaded: loaded (sbd.service)\n Active: failed (Result: exit-code)\n"
-    diagnosis = await diagnose(tmp_path, unit, *earlier, status(ip="Stopped"))
+    diagnosis = await diagnose(tmp_path, unit, *earlier, f"{'-' * 1023}\n" * (padding >> 10), status(ip="Stopped"))
     assert codes(diagnosis) == ["resource-stopped", "unit-down"]
     assert any(str(MAX_PARTS) in sentence for sentence in diagnosis.limits)

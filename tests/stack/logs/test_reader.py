@@ -36,3 +36,10 @@ def test_form_of_a_text_without_log_lines(data: bytes, form: TextForm) -> None:
 def test_output_of_a_status_command_is_not_changed(log: bytes) -> None:
     data = log + (STATUS_OUTPUTS / "3.1.7-quorumtool-s.txt").read_bytes() + log
     assert b"".join(block.data for block in LogReader([data]).blocks()).splitlines() == data.splitlines()
+
+
+@pytest.mark.parametrize("header", ["May 04 10:00:00 db1 ", ""])
+def test_other_wording_of_a_known_message_is_not_respelled(header: str) -> None:
+    message = "Operation 'off' [7] (call 9 from crmd.5) targeting db2 using pdu returned 0 (OK)"
+    data = f"{header}pacemaker-fenced[3]: notice: {message}\n".encode()
+    assert b"".join(block.data for block in LogReader([data]).blocks()) == data
