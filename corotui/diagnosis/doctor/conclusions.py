@@ -1,7 +1,7 @@
 """Give one answer from logs, status output and files. `doctor` and `explain` share it. No I/O.
 
-This module selects the findings, and decides which of them fit together in time. `assessment.py` then links and orders
-them by their subjects, as for live nodes.
+`file_subjects.py` says what each finding breaks, and `error_selection.py` which errors fit a failure in time.
+`assessment.py` then links and orders the findings, as for live nodes.
 """
 
 from __future__ import annotations

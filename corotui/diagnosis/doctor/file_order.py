@@ -36,8 +36,8 @@ def assessed(findings: Iterable[Finding]) -> tuple[Finding, ...]:
             ranked.append((_position(finding, has_effects=False), _as_effect(finding)))
             continue
         own = effects.pop((finding.code, finding.node, finding.place), [])
-        cause = _as_cause(finding, own)
-        ranked.append((_position(cause, has_effects=bool(own)), cause))
+        root = _as_cause(finding, own)
+        ranked.append((_position(root, has_effects=bool(own)), root))
     return tuple(finding for _, finding in sorted(ranked, key=lambda pair: pair[0]))
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes.pacemaker import explained
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
@@ -38,7 +40,14 @@ async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collecti
         findings.insert(0, Finding(Severity.ERROR, SPLIT_BRAIN, what, why=why, certain=False))
     harmless = [node.name for node in state.members if node.name in surplus and not node.unclean]
     findings += [remembered_node(name, state.asked) for name in harmless if name not in reported]
-    return tuple(sorted(findings, key=lambda finding: finding.severity.rank))
+    return tuple(sorted(map(_with_resource, findings), key=lambda finding: finding.severity.rank))
+
+
+def _with_resource(finding: Finding) -> Finding:
+    """Name the resource of a failure, so that its agent's error in a log can explain it. A constraint needs none."""
+    if finding.code not in ("resource-failed", "resource-not-promoted") or not finding.place:
+        return finding
+    return replace(finding, about=(Subject(Part.RESOURCE, finding.place),))
 
 
 def _membership(state: Pacemaker, surplus: Collection[str]) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ from functools import cache
 from corotui.patterns import regex
 from corotui.stack.logs.formats import MAX_LINE, split_message
 from corotui.stack.logs.prompts import read_prompt
-from corotui.stack.logs.recognize import line_event
+from corotui.stack.logs.recognize import message_event
 from corotui.stack.logs.text_input import TextLine
 from corotui.stack.messages.dictionary import Template, load_messages
 from corotui.stack.messages.explain import explain_line
@@ -81,7 +81,8 @@ def _respelled(text: str, *, begins_before: int, ends_with: str) -> str | None:
             continue
         if template.match(text):
             return text
-        if split_message(text).stamp or line_event(text):
+        message = split_message(text)
+        if message.stamp or message_event(message.program or "pacemakerd", message.text):
             continue  # it was copied from a log, so it is another wording and not a typing error
         spelled = template.fixed[0]
         for value, fixed in zip(match.groups(), template.fixed[1:], strict=True):

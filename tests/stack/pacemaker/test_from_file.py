@@ -281,4 +281,15 @@ async def test_failed_stop_in_a_guest_explains_its_failed_machine(tools: Tools) 
 def test_ticket_with_a_cib_and_a_log_gives_one_answer(tools: Tools, run: CommandLine) -> None:
     ticket = f"The CIB:\n{tools.started(FAULTY)}\nMay 04 10:00:00 node1 app(web)[9]: ERROR: the volume is sealed\n"
     findings = run.json("doctor", "--from", saved(tools, ticket, "ticket.txt"), code=exit_codes.FAILED)["findings"]
-    assert [finding["code"] for finding in findings[:2]] == ["logged-error", "resource-stopped"]
+    assert findings[0]["code"] == "resource-stopped", "the ban stops web, whatever its agent has logged"
+    assert "logged-error" in [finding["code"] for finding in findings]
+
+
+def test_error_of_an_agent_explains_its_failure_in_the_cib(tools: Tools, run: CommandLine) -> None:
+    failed = with_result(tools.started(cib(primitive("web"), ban("web", "node2", "node3"))), "web", "node1", "start", 1)
+    ticket = f"{failed}\nMay 04 10:00:00 node1 app(web)[9]: ERROR: the volume is sealed\n"
+    findings = run.json("doctor", "--from", saved(tools, ticket, "ticket.txt"), code=exit_codes.FAILED)["findings"]
+    assert [(item["code"], item["role"]) for item in findings[:2]] == [
+        ("logged-error", "problem"),
+        ("resource-failed", "effect"),
+    ]
