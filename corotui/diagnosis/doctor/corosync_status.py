@@ -25,15 +25,17 @@ def _listed(items: Sequence[object]) -> str:
 
 
 def read_quorum(lines: Sequence[str]) -> QuorumStatus | None:
-    """Return what the lines show."""
     # pvecm prints node IDs in hexadecimal.
     text = re.sub(r"\b0x([0-9a-f]{1,8})\b", lambda match: str(int(match[1], 16)), "\n".join(lines))
+    status = parse_quorum(text)
+    if status is not None and status.quorate is not None:
+        return status
     # An excerpt may have only votequorum's section, which shows the quorum too.
     if "Activity blocked" in text:
-        text = f"Quorate: No\n{text}"
-    elif "Quorate:" not in text and re.search(r"(?m)^Flags:.* Quorate\b", text):
-        text = f"Quorate: Yes\n{text}"
-    return parse_quorum(text)
+        return parse_quorum(f"Quorate: No\n{text}")
+    if re.search(r"(?m)^Flags:.*\sQuorate\b", text):
+        return parse_quorum(f"Quorate: Yes\n{text}")
+    return status
 
 
 def lists_all_members(status: QuorumStatus) -> bool:
@@ -65,8 +67,8 @@ def _votes(status: QuorumStatus) -> Iterator[ExplainedMessage]:
         yield conclusion(key, f"{node} has no quorum: {votes}.")
         return
     spare = total - status.quorum
-    if not status.quorum * 2 >= status.expected_votes >= total >= status.quorum:
-        return  # votequorum does not count like this, so a number is cut
+    if total > status.expected_votes or 2 * min(total, status.quorum) < status.expected_votes:
+        return  # quorum needs at least half of the votes, so a number is cut
     if total < status.expected_votes:
         margin = f"It can lose {format_count(spare, 'more vote')}." if spare > 0 else "It cannot lose another vote."
         yield conclusion("status quorum-reduced", f"{node} has quorum: {votes}. {margin}")
@@ -90,7 +92,7 @@ def _device(status: QuorumStatus) -> Iterator[ExplainedMessage]:
 
 _PEER = regex(r"nodeid: ([0-9]{1,10}) (?:un)?reachable")
 _PATH = regex(r"LINK: ([0-9]) (.*)")
-_STATE = regex(r"(?:localhost|connected|disconnected)\b")
+_STATE = regex(r"(?:connected|disconnected)\b")
 _LOOPBACK = regex(r"(?:addr|id)\s*= (127\.[0-9.]+|::1)$")
 
 
@@ -103,11 +105,12 @@ def explain_links(lines: Sequence[str]) -> Iterator[ExplainedMessage]:
     states = {(peer, link): state for link, peers in status.links.items() for peer, state in peers.items()}
     states |= _path_states(lines)
     own = [key for key, state in states.items() if key[0] == status.node_id or state.startswith("localhost")]
-    words = {key: match[0] for key, state in states.items() if key not in own and (match := _STATE.match(state))}
-    down = [key for key, word in words.items() if word == "disconnected"]
-    reached = {peer for (peer, _), word in words.items() if word == "connected"}
+    known = {key: state for key, state in states.items() if key not in own and _STATE.match(state)}
+    up = {key for key, state in known.items() if state.startswith("connected") and "not enabled" not in state}
+    down = [key for key in known if key not in up]
+    reached = {peer for peer, _ in up}
     links = {*status.links, *(link for _, link in states)}
-    unread = {peer for peer, link in states if (peer, link) not in own and any((peer, n) not in words for n in links)}
+    unread = {peer for peer, link in states if (peer, link) not in own and any((peer, n) not in known for n in links)}
     problems = [
         conclusion("status link-loopback", f"A link of {node} has the address {match[1]}.")
         for match in filter(None, map(_LOOPBACK.match, lines))

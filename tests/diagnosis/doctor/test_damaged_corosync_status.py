@@ -58,3 +58,12 @@ def test_unread_quorum_is_a_doubt(value: str) -> None:
     text = OUTPUTS["alone"].replace(" No\n", f" {value}\n").replace(" Activity blocked", "")
     results = check_parts(split_parts("text", text.encode())[0])
     assert (results.entries, results.shows_quorum, bool(results.doubts)) == ([], False, True)
+
+
+def test_half_of_the_votes_can_have_quorum_with_a_tie_breaker() -> None:
+    text = quorumtool(1, (1, 2), expected=4).replace(" No\n", " Yes\n").replace(" Activity blocked", "")
+    assert answer(text)[0] == {"quorum-reduced"}
+
+
+def test_link_that_is_not_enabled_is_down() -> None:
+    assert answer(cfgtool("connected", "link enabled:0\tlink connected:1"))[0] == {"link-down"}

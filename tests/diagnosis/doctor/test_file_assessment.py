@@ -277,3 +277,9 @@ async def test_unusable_input_from_proxmox_gets_no_command_of_pacemaker(tmp_path
     with pytest.raises(FileError) as raised:
         await diagnose(tmp_path, "root@h1:~# pveversion\npve-manager/8.2.4\n")
     assert "cibadmin" not in str(raised.value)
+
+
+def test_why_explains_an_exit_code_instead_of_looking_for_a_core_dump(tmp_path: Path, run: CommandLine) -> None:
+    (tmp_path / "mail.txt").write_text(timed(EXITED.format(21)))
+    answer = run("why", "--from", tmp_path / "mail.txt").out
+    assert ["/var/lib/corosync" in answer, "coredumpctl" in answer] == [True, False]
