@@ -13,23 +13,19 @@ from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.assessment import with_outages
-from corotui.diagnosis.doctor.case import Case, assess
+from corotui.diagnosis.doctor.case import Case, advise, assess
 from corotui.diagnosis.doctor.diagnose import with_probe
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
-from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.directory.directory import Directory
-from corotui.engine.record.unfinished import find_unfinished, with_unfinished
+from corotui.engine.record.unfinished import find_unfinished
 from corotui.errors import is_known_error
 from corotui.monitor.change_record import damage_findings
 from corotui.monitor.expected import names_from_conf
-from corotui.monitor.health import cluster_health
 from corotui.monitor.history.store import replication_history
-from corotui.monitor.resources import with_pacemaker
 from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
@@ -118,12 +114,8 @@ class Examiner(Operations):
             offset = max((node.clock_offset for node in early.evidence), default=0.0)
             failures = read_failed_fixes(self.directory)
             findings = without_failed_fixes(findings, failures, self.logs.changes, offset, self._unread_nodes)
-        diagnosis = replace(early, findings=findings, is_complete=True)
-        if case.context is not None:
-            pacemaker = next((node.pacemaker for node in early.evidence if node.pacemaker), None)
-            ring = with_pacemaker(case.context.ring, pacemaker)
-            health = with_outages(cluster_health(with_unfinished(ring, self.directory)), findings)
-            diagnosis = replace(diagnosis, health=health, guidance=guide(case.context, findings, health))
+        health, guidance = advise(case, findings)
+        diagnosis = replace(early, findings=findings, is_complete=True, health=health, guidance=guidance)
         self.show(diagnosis)
         return diagnosis
 

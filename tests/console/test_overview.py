@@ -16,7 +16,7 @@ from corotui.console.keys import default_key
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
-from corotui.diagnosis.doctor.assessment import with_outages
+from corotui.diagnosis.doctor.case import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
 from corotui.monitor.health import Health

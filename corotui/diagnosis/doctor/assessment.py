@@ -27,7 +27,6 @@ from functools import cache
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, subjects_on
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes, part_of
-from corotui.monitor.health import Health, HealthKind, HealthProblem
 
 _OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, *OF_RESOURCES, Part.DATA, Part.RETURN, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
@@ -91,10 +90,11 @@ _STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING, Part.SERVIC
 _ROLE_ORDER = (Role.PROBLEM, Role.EFFECT, Role.RISK, Role.PAST)
 
 
-def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
+def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> list[Finding]:
     """Return the findings with their roles and causes, most important first.
 
     Among equals, the earlier finding wins. More findings may be added to the result, which is then assessed again.
+    With `keeps_all`, every explained finding stays as an effect.
     """
     ranked = sorted((_with_subjects(finding) for finding in findings), key=_position)
     roots = _find_roots(ranked)
@@ -109,10 +109,10 @@ def assess_findings(findings: Iterable[Finding]) -> list[Finding]:
         if root is finding:
             assessed.append(_as_root(finding, explained.get(index, ())))
             has_new_error |= assessed[-1].severity is not finding.severity
-        elif finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
+        elif keeps_all or finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
             assessed.append(replace(finding, role=Role.EFFECT, cause=root.key))
     if has_new_error:  # a warning that has become an error can explain more
-        return assess_findings(assessed)
+        return assess_findings(assessed, keeps_all=keeps_all)
     return sorted(assessed, key=_position)
 
 
@@ -121,22 +121,7 @@ def explains(cause: Finding, effect: Finding) -> bool:
     return _share_link(cause, effect) and _breaks_subject(_broken_by(_with_subjects(cause)), _with_subjects(effect))
 
 
-def with_outages(health: Health, findings: Iterable[Finding]) -> Health:
-    """Return the health with the services that Pacemaker has started, but that the findings keep from their clients."""
-    problems = list(health.problems)
-    for finding in filter(_is_active, findings):
-        for subject in (*finding.about, *finding.breaks):
-            if subject.part is not Part.SERVICE:
-                continue
-            name = subject.node
-            if finding.severity is Severity.ERROR:
-                problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"clients cannot use {name}"))
-            else:
-                problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"clients may be unable to use {name}"))
-    return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))
-
-
-def _is_active(finding: Finding) -> bool:
+def is_active(finding: Finding) -> bool:
     return finding.severity in (Severity.ERROR, Severity.WARNING) and not (finding.is_dormant or finding.is_past)
 
 
@@ -187,7 +172,7 @@ def _broken_by(finding: Finding) -> dict[Part, set[str]]:
     """Return the nodes on which a finding breaks each part. "" stands for all nodes."""
     subjects = list(finding.breaks)
     origins = [] if finding.is_past else list(finding.breaks)
-    if _is_active(finding):
+    if is_active(finding):
         subjects += [subject for subject in finding.about if subject.part in _SINGLE]
         origins += finding.about
     for origin in origins:
@@ -235,7 +220,7 @@ def _as_root(finding: Finding, explained: Sequence[Finding]) -> Finding:
 
 
 def _is_symptom(finding: Finding) -> bool:
-    return _is_active(finding) and _part(finding) in _SYMPTOMS
+    return is_active(finding) and _part(finding) in _SYMPTOMS
 
 
 def _position(finding: Finding) -> tuple[object, ...]:

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Finding
-from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Part
+from corotui.diagnosis.doctor.assessment import assess_findings, is_active
 from corotui.diagnosis.doctor.causes.data import leftover_moves
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.explanations import with_changes
 from corotui.diagnosis.doctor.fencing_loops import fencing_loops
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.diagnosis.doctor.incident_findings import with_incidents
+from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
+from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
+from corotui.monitor.resources import with_pacemaker
 from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
 
 
@@ -41,3 +47,28 @@ def assess(case: Case) -> tuple[Finding, ...]:
         findings = (*fencing_loops(case.context, case.incidents, case.now), *findings)
     findings = with_incidents(findings, case.incidents, case.now)
     return tuple(assess_findings(with_unfinished_findings(findings, case.unfinished or ())))
+
+
+def advise(case: Case, findings: Sequence[Finding]) -> tuple[Health | None, Guidance]:
+    """Return the health and the next step for the assessed findings. A preliminary case has neither."""
+    if case.context is None:
+        return None, NO_GUIDANCE
+    pacemaker = next((node.pacemaker for node in case.context.nodes if node.pacemaker), None)
+    ring = replace(with_pacemaker(case.context.ring, pacemaker), change=next(iter(case.unfinished or ()), None))
+    health = with_outages(cluster_health(ring), findings)
+    return health, guide(case.context, findings, health)
+
+
+def with_outages(health: Health, findings: Iterable[Finding]) -> Health:
+    """Return the health with the services that Pacemaker has started, but that the findings keep from their clients."""
+    problems = list(health.problems)
+    for finding in filter(is_active, findings):
+        for subject in (*finding.about, *finding.breaks):
+            if subject.part is not Part.SERVICE:
+                continue
+            name = subject.node
+            if finding.severity is Severity.ERROR:
+                problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"clients cannot use {name}"))
+            else:
+                problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"clients may be unable to use {name}"))
+    return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))

@@ -1,81 +1,43 @@
-"""Give one answer from logs, status output and files, with the cause first. `doctor` and `explain` share it. No I/O."""
+"""Give one answer from logs, status output and files. `doctor` and `explain` share it. No I/O.
+
+`file_subjects.py` says what each finding breaks, and `error_selection.py` which errors fit a failure in time.
+`assessment.py` then links and orders the findings, as for live nodes.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import field, replace
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
-from corotui.diagnosis.doctor.error_findings import entry_remedies, error_finding
-from corotui.stack.logs.error_lines import MAX_EXCERPT, ErrorLine
+from corotui.cluster.subject import Part, Role, Subject
+from corotui.diagnosis.doctor.error_findings import entry_remedies
+from corotui.diagnosis.doctor.error_selection import PART_OF_LOSS, ErrorSelection
+from corotui.diagnosis.doctor.file_order import assessed
+from corotui.diagnosis.doctor.file_results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
+from corotui.diagnosis.doctor.file_subjects import about_entry
+from corotui.stack.logs.error_lines import ErrorLine
 from corotui.stack.logs.error_ranking import (
     LoggedError,
     best_first,
     read_errors,
     related_errors,
+    time_of_line,
     with_fault_before_abort,
 )
-from corotui.stack.logs.error_rating import Author
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.formats import split_message
 from corotui.stack.logs.material import Material
-from corotui.stack.logs.parts import TextPart
 from corotui.stack.logs.summary import LogSummary
 from corotui.stack.messages import explain
-from corotui.stack.messages.dictionary import ExplainedMessage
 
-if TYPE_CHECKING:  # `explain` needs it only for a status
-    from corotui.diagnosis.doctor.saved_status import SavedStatus
-
-_MAX_KNOWN = 3
-_MAX_DISTANCE = 3.0  # between the scores of the best error and of one that is quoted with it
 _PART_OF_STOP = (
     *("quorum-lost", "pacemaker-quorum-lost", "pve-no-quorum", "fencing-needs-quorum", "link-down", "no-active-links"),
     *("peer-lost", "dc-lost", "pacemaker-absent"),
 )
 """The messages that a clean stop of nodes causes too."""
-_PART_OF_LOSS = ("token-late", "processor-failed", "link-down", "no-active-links", "leave-unheard")
 _NODE_LOST = "member-lost"
-_CLOCK_SLACK = 2.0  # seconds
 _EFFECT_CODES = ("resource-stopped", "resource-not-promoted", "resource-failed", "node-offline", "majority-lost")
-
-
-@dataclass(slots=True)
-class PartResults:
-    """What the status output and the configuration files show."""
-
-    conf: list[Finding] = field(default_factory=list)
-    corosync: list[Finding] = field(default_factory=list)
-    pacemaker: list[Finding] = field(default_factory=list)
-    units: list[Finding] = field(default_factory=list)
-    entries: list[ExplainedMessage] = field(default_factory=list)
-    """The conclusions from status output as entries of the message dictionary."""
-    failed: set[str] = field(default_factory=set)
-    """The names of the resources that have failed, and of their agents."""
-    skipped: dict[TextPart, str] = field(default_factory=dict)
-    """A description of each part that cannot be checked."""
-    statuses: Sequence[SavedStatus] = ()
-    """The statuses of Pacemaker that no later one replaces."""
-    doubts: Sequence[str] = ()
-    """Sentences about why they do not prove that the cluster is healthy."""
-    has_unread_status: bool = False
-    shows_quorum: bool = False
-    """True if corosync's tools show whether the cluster has quorum."""
-    has_exit_reason: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class IncidentResults:
-    """The findings for the incidents in the logs, the most severe first."""
-
-    findings: Sequence[Finding] = ()
-    is_explained: bool = False
-    """True if the first one is the loss of a node, and the logs show what began it."""
-    has_any: bool = False
-    """True if there is any incident, even a planned one. It accounts for the messages about lost nodes and links."""
-    unexplained: tuple[float, float] | None = None
-    """The beginning and the end of the first one if its cause is unknown, as in `LoggedError.at`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,97 +70,65 @@ def logged_errors(
 
 
 def conclude(
-    errors: Sequence[LoggedError], summary: LogSummary, parts: PartResults, incidents: IncidentResults
+    errors: Sequence[LoggedError],
+    summary: LogSummary,
+    parts: PartResults,
+    incidents: IncidentResults,
+    notes: Sequence[Finding] = (),
 ) -> Conclusions:
-    """Return the findings in the order in which they are likely to be the cause."""
+    """Return the findings, each cause before its effects. `notes` are further findings that do not show a failure."""
     sequences = _from_sequences(summary, incidents)
-    if any(finding.code == _NODE_LOST for finding in sequences):
-        errors = [error for error in errors if not error.message.entry or error.message.entry.key not in _PART_OF_LOSS]
-    reasons = [error for error in errors if error.gives_reason]
-    best = reasons[0] if reasons else None
-    is_convincing = best is not None and best.is_convincing
-    may_be_cause = best is not None and is_convincing and not _follows_beginning(best, incidents)
-    state = [*parts.corosync, *parts.pacemaker, *parts.units]
-    lacks_quorum = any(finding.code == "majority-lost" for finding in state)
-    conf_errors = [
-        finding
-        for finding in parts.conf
-        if finding.severity is Severity.ERROR or (lacks_quorum and finding.code == "conf-two-node-missing")
-    ]
-    is_excerpt = summary.line_count <= MAX_EXCERPT
-    quoted = _quoted(reasons)
-    ordered: list[Finding] = []
-    if incidents.is_explained and (is_excerpt or not _has_error(state)) and not (parts.failed and is_convincing):
-        ordered += incidents.findings[:1]
-    if best is not None and may_be_cause and _comes_first(best, parts, incidents):
-        ordered += quoted[:1]
-    ordered += conf_errors
-    ordered += [finding for finding in state if finding.severity is not Severity.INFO]
-    ordered += (*incidents.findings, *sequences)
-    is_unexplained = all(finding.severity is Severity.INFO for finding in ordered)
-    if best is not None and (is_convincing or best.message.entry or (best.line.is_picked and is_unexplained)):
-        ordered += quoted
-    elif best is not None and (best.line.is_picked or is_unexplained):
-        ordered += [replace(quoted[0], severity=Severity.INFO, remedies=()), *quoted[1:]]
-    if not is_convincing:
-        ordered += _exit_codes(summary)
-    if is_unexplained and not is_convincing:
-        ordered += _quoted([error for error in errors if not error.gives_reason and _is_notable(error, incidents)])
-    findings = _with_urgent_causes([*ordered, *parts.conf, *state])
-    is_stated = parts.has_exit_reason or bool(conf_errors) or incidents.is_explained or may_be_cause
-    is_setting = bool(parts.pacemaker) and findings[0] in parts.pacemaker and findings[0].code not in _EFFECT_CODES
-    return Conclusions(findings, is_stated or is_setting)
+    if any(failure.finding.code == _NODE_LOST for failure in sequences):
+        errors = [error for error in errors if not error.message.entry or error.message.entry.key not in PART_OF_LOSS]
+    failures = [*incidents.failures, *sequences]
+    state = [finding for finding in parts.findings if finding not in parts.conf or finding.severity is Severity.ERROR]
+    shown = [*state, *incidents.others, *(failure.finding for failure in failures)]
+    has_symptom = any(finding.severity is not Severity.INFO for finding in shown)
+    selection = ErrorSelection(errors, parts, failures, has_symptom=has_symptom)
+    symptoms = [] if has_symptom else [error for error in errors if _is_notable(error, incidents)]
+    logged = selection.reasons(symptoms)
+    is_convincing = any(error.is_convincing for error in errors)
+    if symptoms and not is_convincing:
+        logged += selection.quoted(symptoms)
+    exit_codes = [] if is_convincing else _exit_codes(summary)
+    present = [_explaining_crashes(finding, failures) for finding in (*exit_codes, *parts.findings)]
+    past = [_as_own_subject(failure, is_first=failure is failures[0]) for failure in failures]
+    findings = assessed([*logged, *present, *past, *incidents.others, *notes])
+    has_conf_error = any(finding.severity is Severity.ERROR for finding in parts.conf)
+    is_explained = bool(failures) and failures[0].is_explained
+    is_stated = parts.has_exit_reason or has_conf_error or is_explained or selection.has_cause or len(exit_codes) == 1
+    return Conclusions(findings, is_stated or _is_setting(findings, parts))
 
 
-def _has_error(findings: Iterable[Finding]) -> bool:
-    return any(finding.severity is Severity.ERROR for finding in findings)
+def _is_setting(findings: Sequence[Finding], parts: PartResults) -> bool:
+    """True if the first finding is something that an operator has set in Pacemaker."""
+    return any(first in parts.pacemaker and first.code not in _EFFECT_CODES for first in findings[:1])
 
 
-def _follows_beginning(error: LoggedError, incidents: IncidentResults) -> bool:
-    """True for an error during an unexplained incident, unless a failure of its own follows it."""
-    if incidents.unexplained is None or error.at is None or error.resource:
-        return False
-    began, ended = incidents.unexplained
-    return began + _CLOCK_SLACK < error.at <= ended + _CLOCK_SLACK
+def _as_own_subject(failure: LoggedFailure, *, is_first: bool) -> Finding:
+    """A conclusion from the order of lines is a problem only if there is no incident, which would tell more."""
+    role = Role.PROBLEM if is_first else None
+    return replace(failure.finding, about=(failure.subject,), role=role)
 
 
-def _comes_first(error: LoggedError, parts: PartResults, incidents: IncidentResults) -> bool:
-    """False if the status or an incident is a better answer than an error that may be about something else."""
-    if error.message.author is Author.UNNAMED and not error.line.is_picked:
-        return False
-    if parts.has_exit_reason:
-        return error.is_linked and error.message.gravity >= Gravity.ERROR
-    if error.line.is_picked or error.message.entry is not None:
-        return True
-    if incidents.findings and error.failure is None and not error.is_linked:
-        return False
-    return bool(error.is_linked and parts.failed) or not _has_error([*parts.corosync, *parts.pacemaker])
+def _explaining_crashes(finding: Finding, failures: Sequence[LoggedFailure]) -> Finding:
+    """A finding without a time explains why a daemon has ended, but not what else has happened in the past."""
+    crashes = [failure for failure in failures if failure.finding.about[0].part in (Part.COROSYNC, Part.PACEMAKER)]
+    subjects = [failure.subject for failure in crashes if finding.about and failure.follows(finding, None)]
+    return replace(finding, breaks=(*finding.breaks, *subjects))
 
 
 def _is_notable(error: LoggedError, incidents: IncidentResults) -> bool:
     """True for a line that gives no reason, but shows that something is wrong."""
     entry = error.message.entry
+    if error.gives_reason:
+        return False
     if error.message.is_failure:
         return True
     if entry is None:
         return error.line.is_picked
     is_accounted_for = entry.key in _PART_OF_STOP and (incidents.has_any or not error.line.is_picked)
     return not is_accounted_for and not error.has_ended and (entry.severity == "error" or not entry.role)
-
-
-def _quoted(errors: Sequence[LoggedError]) -> list[Finding]:
-    """Return a finding for the best error, and for the best of those that the dictionary explains."""
-    if not errors:
-        return []
-    best, *others = errors
-    known = [error for error in others if error.message.entry and error.gives_reason][:_MAX_KNOWN]
-    further = []
-    for error in others:
-        is_repetition = error.message.text in best.message.text or best.message.text in error.message.text
-        if error.is_near(best) and error.score >= best.score - _MAX_DISTANCE and not (is_repetition or error in known):
-            further.append(error)
-    separate = [error for error in others if not error.is_near(best) and error.is_convincing]
-    return [error_finding(best, further), *map(error_finding, (*separate[:1], *known))]
 
 
 def _exit_codes(summary: LogSummary) -> list[Finding]:
@@ -209,31 +139,20 @@ def _exit_codes(summary: LogSummary) -> list[Finding]:
             entry = found.message
             if entry.key.startswith("exit ") and logged.explanation.message.key == "process-exited":
                 what = f"corosync ended with the exit code {entry.key.split()[1]}. {entry.means}"
-                findings.append(
-                    Finding(Severity.WARNING, "unit-down", what, remedies=entry_remedies(entry), certain=False)
-                )
+                finding = Finding(Severity.WARNING, "unit-down", what, remedies=entry_remedies(entry), certain=False)
+                findings.append(about_entry(finding, entry, split_message(logged.line).host))
     return findings
 
 
-def _from_sequences(summary: LogSummary, incidents: IncidentResults) -> list[Finding]:
+def _from_sequences(summary: LogSummary, incidents: IncidentResults) -> list[LoggedFailure]:
     """Return the conclusions from the order of lines that no incident covers."""
-    findings = []
+    failures = []
     for logged in summary.problems:
         entry = logged.explanation.message
         is_covered = logged.end_line or (entry.is_incident and incidents.has_any)
         if entry.key.startswith(("log ", "ring ")) and not is_covered:
             finding = Finding(Severity.WARNING, entry.key.partition(" ")[2], logged.explanation.sentence, certain=False)
-            findings.append(replace(finding, why=entry.means, remedies=entry_remedies(entry)))
-    return findings
-
-
-def _with_urgent_causes(ordered: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Remove repetitions. Errors are printed first, so the likely cause of an error becomes an error too."""
-    distinct: dict[tuple[str, str, str | None], Finding] = {}
-    for finding in ordered:
-        distinct.setdefault((finding.code, finding.what, finding.node), finding)
-    findings = list(distinct.values())
-    if _has_error(findings):
-        is_certain = any(finding.certain and finding.severity is Severity.ERROR for finding in findings)
-        findings[0] = replace(findings[0], severity=Severity.ERROR, certain=findings[0].certain and is_certain)
-    return tuple(sorted(findings, key=lambda finding: finding.severity.rank))
+            finding = replace(finding, why=entry.means, remedies=entry_remedies(entry), about=(Subject(Part.LINK),))
+            at = time_of_line(logged.line)
+            failures.append(LoggedFailure(finding, None if at is None else (at - LOSS_LEAD, at)))
+    return failures

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, islice, pairwise
@@ -10,16 +10,19 @@ from pathlib import PurePosixPath
 
 from corotui.patterns import regex
 from corotui.stack.logs.error_lines import ErrorCollector
-from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report, visit_files
-from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.error_rating import rate
+from corotui.stack.logs.files import LogFiles, LogInput, dated_place, is_corotui_report, visit_files
+from corotui.stack.logs.formats import parse_line, split_message
 from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
+from corotui.stack.logs.limits import MAX_CIBS, MAX_PARTS
 from corotui.stack.logs.line_order import is_newest_first
 from corotui.stack.logs.model import GapKind, LogGap
 from corotui.stack.logs.parser import can_log_events
 from corotui.stack.logs.parts import STATUS_MARKER, PartKind, TextPart, split_parts
 from corotui.stack.logs.passwords import learn_passwords
+from corotui.stack.logs.prompts import command_outputs
 from corotui.stack.logs.reader import LogReader
-from corotui.stack.logs.summary import LogSummarizer, LogSummary
+from corotui.stack.logs.summary import LogSummarizer, LogSummary, explain_log_line
 from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, decode_line, read_chunks, split_lines
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
 
@@ -30,10 +33,10 @@ _CHUNKS_WITH_PARTS = 12
 _CHUNKS_OF_CIB = 65  # one more than the reader of CIBs accepts, so that it reports the excess
 _MAX_NOTE = 1 << 15
 """A file in a directory that is not a log is searched for errors only up to this size."""
-_MAX_PARTS = 100
-_MAX_CIBS = 4
+_LAST_CHUNKS = 2  # a status can span two
 _CIB_START = regex(rb"<cib[\s>]+[\w-]+=|<(?:cib|configuration)>[\s>]*<")
 _CIB_ROOT = regex(rb"<cib\s")
+_PROXMOX = regex(rb"\b(?:pve|pmxcfs|[Pp]roxmox|vzdump|vmbr[0-9]|Config Version: )")
 _STATUS_FILE = regex(r"crm_mon.*|.*\.xml")
 
 
@@ -53,6 +56,9 @@ class Material:
         """The names of the files that have log lines."""
         self.texts: list[str] = []
         """The names of all files that were opened."""
+        self.unread_commands: list[str] = []
+        """The pasted commands of whose output nothing was understood."""
+        self.mentions_proxmox = False
         self.errors = ErrorCollector(are_picked=not has_known_layout)
         self._events = events
         self._has_known_layout = has_known_layout
@@ -113,6 +119,7 @@ class Material:
             return
         if takes_any_text:
             self.texts.append(place.name)
+        self.mentions_proxmox |= _PROXMOX.search(first, 0, _SAMPLE) is not None
         if role is FileRole.CONF:
             self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(first).splitlines()))])
             if first != raw:
@@ -122,6 +129,7 @@ class Material:
         if takes_any_text:
             chunks = self._without_parts(place.name, self._without_cib(place.name, chunks))
         reader = LogReader(chunks)
+        place = dated_place(place, first)
         blocks = (
             reader.blocks() if self._events is None else self._events.scan(place, role, reader, node_of(place.path))
         )
@@ -143,25 +151,47 @@ class Material:
             while len(pieces) <= _CHUNKS_OF_CIB and _is_inside_cib(pieces[-1]) and (more := next(chunks, b"")):
                 pieces.append(more)
             data = b"".join(pieces)
-            if name in self.cibs or len(self.cibs) < _MAX_CIBS:
-                self.cibs[name] = (self.cibs.get(name, b"") + data)[: _CHUNKS_OF_CIB * BLOCK_SIZE]
+            self.cibs[name] = (self.cibs.get(name, b"") + data)[: _CHUNKS_OF_CIB * BLOCK_SIZE]
+            if len(self.cibs) > MAX_CIBS:
+                first = next(iter(self.cibs))
+                del self.cibs[first]
+                self._add_limit(first, f"only the last {MAX_CIBS} texts with a CIB are evaluated")
             yield _with_blank_cibs(data, start.start())
 
     def _without_parts(self, name: str, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        last: deque[bytes] = deque(maxlen=_LAST_CHUNKS)
         for number, chunk in enumerate(chunks):
+            rest = chunk
             is_searched = number < _CHUNKS_WITH_PARTS or STATUS_MARKER in chunk
-            parts, rest = split_parts(name, chunk) if is_searched and not self.has_more_parts else ([], chunk)
-            self._add_parts(parts)
+            if is_searched and number and self.has_more_parts:  # the search is slow, and later parts displace these
+                last.append(chunk)
+            elif is_searched:
+                parts, rest = split_parts(name, chunk)
+                self._add_parts(parts)
+                if number == 0 and len(chunk) <= _SAMPLE:
+                    self.unread_commands += _unread_commands(rest, parts)
             yield rest
+        self._add_parts(split_parts(name, b"".join(last))[0])
 
     def _add_parts(self, parts: Sequence[TextPart]) -> None:
-        if len(self.parts) + len(parts) > _MAX_PARTS and not self.has_more_parts:
-            self.has_more_parts = True
-            self.gaps.append(LogGap(GapKind.TRUNCATED, parts[0].source))
-        for part in parts[: _MAX_PARTS - len(self.parts)]:
+        for part in parts:
             self.parts.append(part)
-            if part.kind is PartKind.CONF and self._events is not None:
+            if part.kind is PartKind.CONF and self._events is not None and not self.has_more_parts:
                 self._events.add_conf(part.text.encode())
+            if len(self.parts) > MAX_PARTS:
+                self._drop_oldest_part()
+
+    def _drop_oldest_part(self) -> None:
+        """A command that was repeated in a loop displaces only its own outputs."""
+        kind = Counter(part.kind for part in self.parts).most_common(1)[0][0]
+        oldest = next(part for part in self.parts if part.kind is kind)
+        self.parts.remove(oldest)
+        if not self.has_more_parts:
+            self._add_limit(oldest.source, f"only the last {MAX_PARTS} outputs of commands are evaluated")
+        self.has_more_parts = True
+
+    def _add_limit(self, name: str, limit: str) -> None:
+        self.gaps.append(LogGap(GapKind.TRUNCATED, name, limit))
 
     def _add_log(self, name: str, blocks: Iterator[bytes], *, is_expected: bool) -> None:
         start = b""
@@ -193,13 +223,28 @@ class Material:
         yield from reversed(held)
 
 
+def _unread_commands(rest: bytes, parts: Sequence[TextPart]) -> Iterator[str]:
+    """Yield the commands whose output has no part, no log line and no error. `rest` is a text without its parts."""
+    lines = [decode_line(line) for line in rest.splitlines()]
+    for command, numbers in command_outputs(lines):
+        output = [lines[number].strip() for number in numbers if lines[number].strip()]
+        has_part = any(part.offset in numbers for part in parts)
+        if output and not has_part and not any(map(_is_message, output)):
+            yield command
+
+
+def _is_message(line: str) -> bool:
+    message = split_message(line)
+    return bool(message.program or explain_log_line(line) or rate("", message.text))
+
+
 def _is_inside_cib(chunk: bytes) -> bool:
     return chunk.rfind(b"</cib>") <= chunk.rfind(b"<cib ")
 
 
 def _with_blank_cibs(data: bytes, first: int) -> bytes:
     """Replace each CIB with empty lines. One that is cut off ends with its last tag."""
-    starts = [first, *(match.start() for match in islice(_CIB_ROOT.finditer(data, first + 1), _MAX_PARTS))]
+    starts = [first, *(match.start() for match in islice(_CIB_ROOT.finditer(data, first + 1), MAX_PARTS))]
     kept = []
     position = 0
     for start, limit in pairwise([*starts, len(data)]):
