@@ -32,5 +32,5 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     for sentence in diagnosis.limits:
         out.info(sentence)
     if guidance.remedy is not None:
-        out.data(Prose(f"Next step: {guidance.remedy.title}, as shown above."))
+        out.data(Prose(f"Next step: {guidance.title}, as shown above."))
     return diagnosis_exit_code(diagnosis.findings)

@@ -15,6 +15,7 @@ from corotui.cluster.redaction import redact
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.archived_conditions import split_ended
 from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
+from corotui.diagnosis.doctor.case import advise, assess
 from corotui.diagnosis.doctor.conclusions import conclude, logged_errors
 from corotui.diagnosis.doctor.file_incidents import incident_results
 from corotui.diagnosis.doctor.file_order import assessed
@@ -66,10 +67,14 @@ class FileDiagnosis:
     """The state that a CIB has recorded, if the findings are about that state and not about a simulated one."""
     asks_for_input: bool = False
     """True if the last of the `limits` is the next step, because the input may not show the cause."""
+    live_guidance: Guidance | None = None
+    """For a report, which has all the evidence from which the doctor chooses a step on live nodes."""
 
     @property
     def guidance(self) -> Guidance:
         """The step that removes the first problem, if the input shows its cause."""
+        if self.live_guidance is not None:
+            return self.live_guidance
         problems = [item for item in self.findings if item.severity is not Severity.INFO and item.role is not Role.RISK]
         if self.asks_for_input:
             return NO_GUIDANCE
@@ -114,7 +119,10 @@ def _opened(path: str, stack: ExitStack) -> BufferedReader | None:
 def _from_report(file: BufferedReader, path: str) -> FileDiagnosis:
     bundle = read_document(file.read(MAX_BYTES + 1), path)
     title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {format_datetime(bundle.made_at)}"
-    return FileDiagnosis(title, bundle.diagnose(), "the report")
+    case = bundle.case()
+    findings = assess(case)
+    _, guidance = advise(case, findings)
+    return FileDiagnosis(title, findings, "the report", live_guidance=guidance)
 
 
 def _in_memory(pipe: BufferedReader, path: str) -> BufferedReader:

@@ -72,10 +72,14 @@ class Bundle:
     review: Review | None = None
     """The resilience review, or None if it failed. A report stores it for people, and corotui does not read it back."""
 
-    def diagnose(self) -> tuple[Finding, ...]:
-        """Diagnose the stored evidence with the checks of the current corotui version."""
+    def case(self) -> Case:
+        """Check the stored evidence with the checks of the current corotui version."""
         context = build_context(self.cluster, self.nodes, self.conf)
-        return assess(Case(diagnose(context), context, self.made_at, incidents=self.incidents, changes=self.changes))
+        return Case(diagnose(context), context, self.made_at, incidents=self.incidents, changes=self.changes)
+
+    def diagnose(self) -> tuple[Finding, ...]:
+        """Return the assessed findings of `case`."""
+        return assess(self.case())
 
 
 FORMAT = 1

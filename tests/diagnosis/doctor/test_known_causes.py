@@ -51,7 +51,13 @@ def test_report_gives_the_same_assessment_as_the_nodes(seed: int, tmp_path) -> N
     conversation = case.conversations["doctor"]
     report = tmp_path / "report.json"
     case.replay("report", "--output", report, conversation=conversation)
-    assert outline(replay(conversation, "doctor", "--from", report, "--json").document) == outline(diagnosis(case))
+    saved = replay(conversation, "doctor", "--from", report, "--json").document
+    live = diagnosis(case)
+    assert outline(saved) == outline(live)
+    assert (saved["outage"], (saved["next_step"] or {}).get("code")) == (
+        live["outage"],
+        (live["next_step"] or {}).get("code"),
+    )
 
 
 @pytest.mark.parametrize("seed", VARIED)
