@@ -80,7 +80,10 @@ class Doctor(Operations):
         self.guidance = diagnosis.guidance
         if diagnosis.is_complete:
             self.health = diagnosis.health
-        self.store.update(doctor=diagnosis.findings, evidence=diagnosis.evidence, diagnosis=diagnosis)
+        shown = self.state.diagnosis
+        if diagnosis.replaces(shown, self.state.ring):
+            shown = diagnosis
+        self.store.update(doctor=diagnosis.findings, evidence=diagnosis.evidence, diagnosis=shown)
 
     async def _explain_past(self, at: float) -> None:
         """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""

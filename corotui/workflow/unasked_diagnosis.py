@@ -45,8 +45,8 @@ class UnaskedDiagnosis(Operations):
     _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
     """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
     _seen: Diagnosis | None = field(default=None, init=False)
-    _announced: set[FindingKey] = field(default_factory=set, init=False)
-    """The problems that have had an event, and that have lasted since."""
+    _announced: dict[FindingKey, bool] = field(default_factory=dict, init=False)
+    """The problems that have had an event and have lasted since, and whether that event had the next step."""
 
     async def added_to(self, changes: AsyncGenerator[Ring | RingEvent, None]) -> AsyncGenerator[Ring | RingEvent, None]:
         """Yield the changes, and the events of the diagnoses. The caller must store each Ring in the state."""
@@ -115,9 +115,7 @@ class UnaskedDiagnosis(Operations):
             self._tried = (symptoms, time.monotonic())
 
     def _show(self, diagnosis: Diagnosis) -> None:
-        """A preliminary result does not replace a complete one for the same symptoms, so that the screen stays calm."""
-        shown = self.state.diagnosis
-        if diagnosis.is_complete or shown is None or not shown.is_complete or shown.symptoms != diagnosis.symptoms:
+        if diagnosis.replaces(self.state.diagnosis, self.state.ring):
             self.store.update(diagnosis=diagnosis)
 
     def _take_result(self, ring: Ring) -> list[RingEvent]:
@@ -128,16 +126,20 @@ class UnaskedDiagnosis(Operations):
         earlier = set() if self._seen is None else {finding.key for finding in self._seen.problems}
         self._seen = diagnosis
         self._tried = (diagnosis.symptoms, time.monotonic())
-        self._announced &= {finding.key for finding in diagnosis.problems}
-        events: list[RingEvent] = []
+        # A problem can be missing from one diagnosis, for example while Pacemaker is busy.
+        lasting = earlier.union(finding.key for finding in diagnosis.problems)
+        self._announced = {key: had_step for key, had_step in self._announced.items() if key in lasting}
+        events = []
         for finding in diagnosis.problems[:_MAX_EVENTS]:
             is_transient = finding.code in TRANSIENT_CODES and finding.code != UNEXPLAINED
             # Evidence from a cluster that was changing can mislead. A flapping one is always changing, so two
             # diagnoses that agree count too.
-            is_reliable = diagnosis.is_about(ring) or finding.key in earlier
-            if is_reliable and not is_transient and finding.key not in self._announced:
-                self._announced.add(finding.key)
-                events.append(diagnosed_event(finding, "" if events else diagnosis.guidance.title))
+            is_reliable = diagnosis.is_about(ring) or (finding.key in earlier and bool(symptoms_of(ring)))
+            step = diagnosis.guidance.step_for(finding)
+            is_new = finding.key not in self._announced or (bool(step) and not self._announced[finding.key])
+            if is_reliable and is_new and not is_transient:
+                self._announced[finding.key] = bool(step)
+                events.append(diagnosed_event(finding, step))
         return events
 
 

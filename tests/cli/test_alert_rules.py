@@ -18,7 +18,8 @@ from corotui.cli.exporter.series import BackgroundResults
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import DeviceView, Ring
+from corotui.monitor.model import ClientAttempt, DeviceView, Ring
+from corotui.monitor.service_probes import with_attempts
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.status import PacemakerStatus
 from tests.support import changing_rings as rings
@@ -125,6 +126,13 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
     "blocked writes": (
         [[text(scrapes.with_replica(ReplicaState.IN_SYNC, blocks_writes=True))] * 2 + [OK]],
         {0: [], 1: ["ClusterWritesBlocked cluster=db"], 2: []},
+    ),
+    "failing probe": (
+        [
+            [text(with_attempts(scrapes.with_replica(ReplicaState.IN_SYNC), {"db": ClientAttempt("", "refused")}))] * 2
+            + [OK]
+        ],
+        {0: [], 1: ["ClusterProbeFailed cluster=db"], 2: []},
     ),
     "slow replication": (
         [[text(scrapes.with_replica(ReplicaState.CATCHING_UP))] * 31],

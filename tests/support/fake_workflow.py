@@ -286,7 +286,7 @@ class FakeWorkflow(Workflow):
     async def check_fencing(self) -> None:
         await self.power.matrix()
 
-    async def verify_fix(self, fixed: Sequence[Finding]) -> None:
+    async def verify_fix(self, fixed: Sequence[Finding], *, continues: bool = False) -> None:
         await self._work("verify_fix")
         self.update(doctor=tuple(set(self.state.doctor or ()) - set(fixed)))
 

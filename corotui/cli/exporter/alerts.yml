@@ -49,6 +49,16 @@ groups:
           description: A primary is waiting for a synchronous standby.
           command: corotui doctor
 
+      - alert: ClusterProbeFailed
+        expr: ha_cluster_health_reasons{kind="probe-failed"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A service of cluster {{ $labels.cluster }} does not answer.
+          description: Pacemaker has started the service, but the exporter cannot connect to its probe.
+          command: corotui doctor
+
       - alert: ClusterReplicationBroken
         expr: max without (state) (ha_cluster_replica_state{state=~"behind|disconnected|diverged|unknown"}) == 1
         for: 2m

@@ -268,7 +268,7 @@ class OverviewPane(ClusterPane):
         return [guidance.finding] if guidance.finding is not None and guidance.is_automatic else []
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
-        await self.workflow.doctor.verify_fix(findings)
+        await self.workflow.doctor.verify_fix(findings, continues=True)  # the overview shows what is left
 
     def _fold_key(self) -> KeyBinding:
         selected = self.selected

@@ -61,7 +61,7 @@ def render_header(
     overview = overview or make_overview(ring)
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
-    troubles: Sequence[Trouble] = (*_diagnosed_troubles(state, overview), *overview.troubles)
+    troubles: Sequence[Trouble] = (*_diagnosed_troubles(state, ring), *overview.troubles)
     if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
@@ -87,12 +87,12 @@ def render_header(
     return left.pad(context.width).styled(style)
 
 
-def _diagnosed_troubles(state: WorkflowState, overview: Overview) -> list[Trouble]:
+def _diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
     """Return the started services that clients cannot use. The doctor can know that without a probe."""
     diagnosis = state.current_diagnosis
     if diagnosis is None or diagnosis.health is None:
         return []
-    started = {row.name for row in overview.rows if row.state in (ServiceState.UP, ServiceState.DEGRADED)}
+    started = {service.name for service in ring.services if service.is_working}
     outages = [item for item in diagnosis.health.problems if item.kind in _DIAGNOSED and item.subject in started]
     return [Trouble(item.kind, (item.subject,), text=_DIAGNOSED[item.kind]) for item in outages]
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import Finding, Severity, worst_severity
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import (
@@ -108,12 +108,17 @@ def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *,
 
 
 def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderContext, most: int) -> list[Row]:
-    """Return the first cause of a diagnosis whose symptoms have changed, with its time, above the present findings."""
-    findings = _render_findings(ring, context, max(1, most - 1))
-    if not diagnosis.problems or not findings:
+    """Return the causes of a diagnosis whose symptoms have changed, with their time, beside the present findings."""
+    causes = diagnosis.lasting_causes(ring)[:most]
+    rows = [
+        row for item in causes for row in _render_cause(item, f"At {format_clock(diagnosis.at)}: {item.what}", context)
+    ]
+    if not rows:
         return []
-    first = diagnosis.problems[0]
-    return [*_render_cause(first, f"At {format_clock(diagnosis.at)}: {first.what}", context), *findings]
+    findings = _render_findings(ring, context, max(1, most - len(causes)))
+    if worst_severity(ring.findings).rank < worst_severity(causes).rank:
+        return [*findings, *rows]
+    return [*rows, *findings]
 
 
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:

@@ -26,6 +26,7 @@ from corotui.diagnosis.incidents.change_text import dated_change_text, group_tex
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before, references
 from corotui.monitor.resource_findings import STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.service_probes import PROBE_FAILED
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.pacemaker.agents import traits_of
 
@@ -183,7 +184,7 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
         symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
     if finding.code == "node-standby":
         symptom = replace(symptom, names=("standby", "crm_standby"), depends_on_files=False)
-    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY):
+    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY, PROBE_FAILED):
         symptom = replace(symptom, configuration_period=0.0)  # Pacemaker has no part in these
     elif subject.runs_elsewhere:
         symptom = replace(symptom, configuration_period=_REACTION)

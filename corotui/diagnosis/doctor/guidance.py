@@ -6,10 +6,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.finding import TRANSIENT_CODES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.monitor.health import Health
+from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
 from corotui.monitor.symptoms import Symptoms, symptoms_of
 
@@ -52,6 +54,12 @@ class Guidance:
         remedies = self.finding.remedies if self.finding else ()
         return next((item for item in remedies[1:] if item.pacemaker_change is PacemakerChange.CONFIRM_DEAD), None)
 
+    def step_for(self, problem: Finding) -> str:
+        """Return the next step if it is for this problem or for one of its effects, and otherwise ""."""
+        if self.finding is None or problem.key not in (self.finding.key, self.finding.cause):
+            return ""
+        return self.title
+
     def in_order(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the findings with that of the next step first."""
         return sorted(findings, key=lambda finding: finding != self.finding)
@@ -92,6 +100,26 @@ class Diagnosis:
     def is_about(self, ring: Ring) -> bool:
         """True if the cluster has the symptoms with which the diagnosis began."""
         return self.symptoms == symptoms_of(ring)
+
+    def lasting_causes(self, ring: Ring) -> list[Finding]:
+        """Return the problems that say more than the monitor does, and whose nodes still have a symptom."""
+        symptoms = [finding for finding in ring.findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
+        codes = {LINK_DOWN, *TRANSIENT_CODES, *(finding.code for finding in symptoms)}
+        troubled = {node for finding in symptoms for node in affected_nodes(finding)}
+        causes = []
+        for finding in self.problems:
+            is_over = finding.node is not None and finding.node not in troubled
+            if symptoms and finding.code not in codes and not is_over:
+                causes.append(finding)
+        return causes
+
+    def replaces(self, earlier: Diagnosis | None, ring: Ring | None) -> bool:
+        """False for a preliminary result that would only take a known cause off the screen."""
+        if self.is_complete or earlier is None or ring is None:
+            return True
+        if earlier.is_complete and earlier.symptoms == self.symptoms:
+            return False
+        return bool(self.lasting_causes(ring)) or not earlier.lasting_causes(ring)
 
     @property
     def problems(self) -> list[Finding]:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Risk, RollOut, Severity
+from corotui.cluster.phrasing import format_list
 from corotui.conf.semantic_diff import SettingChange
 from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -237,8 +238,9 @@ def measure_loss() -> Remedy:
     )
 
 
-def allow_udp(context: DiagnosisContext, port: int) -> Remedy:
-    """Return instructions for a UDP port that is blocked in the network between the nodes."""
+def allow_udp(context: DiagnosisContext, ports: Sequence[int]) -> Remedy:
+    """Return instructions for UDP ports that are blocked in the network between the nodes."""
+    port = format_list([str(number) for number in ports])
     clouds = (node.facts.cloud for node in context.nodes if node.facts.cloud is not None)
     groups = {name for cloud in clouds for name in cloud.security_groups}
     named = f" ({', '.join(sorted(groups))})" if groups else ""

@@ -130,7 +130,10 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
     rows: list[GridRow] = []
     if ring.pacemaker is not None:
         grid = _Grid(ring.pacemaker, ring.cib, ring.scheduler, nodes)
-        rows += map(grid.service_row, ring.pacemaker.services)
+        for service in ring.pacemaker.services:
+            row = grid.service_row(service)
+            attempt = ring.clients.get(service.name)
+            rows.append(replace(row, state=ServiceState.UNKNOWN) if attempt and attempt.error else row)
         rows += map(grid.device_row, ring.pacemaker.fence_devices)
     if ring.ha is not None:
         rows += guest_rows(ring.ha, nodes)

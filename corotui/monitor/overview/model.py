@@ -97,7 +97,7 @@ def _unfenceable(ring: Ring) -> tuple[str, ...]:
 
 
 def _has_same_services(ring: Ring, other: Ring) -> bool:
-    is_same_pacemaker = ring.pacemaker is other.pacemaker and ring.cib is other.cib
+    is_same_pacemaker = ring.pacemaker is other.pacemaker and ring.cib is other.cib and ring.clients == other.clients
     return is_same_pacemaker and ring.scheduler is other.scheduler and ring.ha is other.ha
 
 

@@ -1,6 +1,7 @@
 """The doctor examines the unit and the ports of a resource."""
 
 import os
+import re
 import socket
 import subprocess
 from dataclasses import replace
@@ -121,3 +122,16 @@ async def test_database_must_listen_beyond_the_loopback_interface(monkeypatch, a
         replay(node, load("pgsql"))
         node.doctor["listeners"] = (0, SOCKET.format(address) + "\n/proc/7/environ:OCF_RESOURCE_INSTANCE=pgsql")
     assert ("service-not-listening" in [item.code for item in await findings(nodes)]) == is_reported
+
+
+async def test_port_that_is_closed_only_for_the_virtual_address_is_an_outage(monkeypatch) -> None:
+    monkeypatch.setattr("corotui.stack.replication.query._CLIENTS", {})
+    recording = load("pgsql")
+    address = re.search(r'name="ip" value="([^"]+)"', recording["cib"])[1]
+    nodes = recorded_nodes()
+    for node in nodes.values():
+        replay(node, recording)
+        node.doctor["listeners"] = (0, SOCKET.format("*") + "\n/proc/7/environ:OCF_RESOURCE_INSTANCE=pgsql")
+        node.facts["nftables"] = RULES.format("inet", f"ip daddr {address} {DROP}")
+    [closed] = [item for item in await findings(nodes) if item.code == "service-port-closed"]
+    assert (closed.severity, [subject.part.name for subject in closed.breaks]) == (Severity.ERROR, ["SERVICE"])

@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
+from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.listeners import TcpListener
@@ -17,6 +18,7 @@ from corotui.monitor.model import ClientAttempt
 from corotui.monitor.service_probes import probe_findings
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening
+from corotui.stack.facts.model import IpAddress
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import DependencyKind
@@ -53,11 +55,12 @@ def closed_ports(context: DiagnosisContext) -> Iterator[Finding]:
     for service in view.state.services:
         everywhere = []
         has_open_port = False
+        virtual = _virtual_addresses(view, service.resources)
         for resource in service.resources:
             hosts = [nodes[name] for name in resource.serving if name in nodes]
             for port in _ports(view, resource, hosts):
                 able = [nodes[name] for name in _able_nodes(view, resource) if name in nodes]
-                rules = [rule for node in able if (rule := _dropping_rule(node, hosts, port))]
+                rules = [rule for node in able if (rule := _dropping_rule(node, hosts, port, virtual))]
                 if len(rules) == len(able):
                     everywhere.append(_finding(context, service.name, resource, port, rules, hosts))
                     continue
@@ -126,9 +129,19 @@ def _able_nodes(view: PacemakerView, resource: Resource) -> Iterator[str]:
             yield node.name
 
 
-def _dropping_rule(node: NodeEvidence, hosts: Sequence[NodeEvidence], port: int) -> Evidence | None:
-    """Return the rule that drops a new connection from any client. The addresses of `hosts` may move to the node."""
-    addresses = [address.ip for host in (node, *hosts) for _, address in host.facts.routable_addresses()]
+def _virtual_addresses(view: PacemakerView, resources: Sequence[Resource]) -> list[IpAddress]:
+    texts = [view.config(item).parameters.get("ip", "") for item in resources if traits_of(item.agent).is_address]
+    return [ip for ip in map(parse_address, texts) if ip is not None]
+
+
+def _dropping_rule(
+    node: NodeEvidence, hosts: Sequence[NodeEvidence], port: int, virtual: Sequence[IpAddress]
+) -> Evidence | None:
+    """Return the rule that drops a new connection from any client.
+
+    Clients use the service's `virtual` addresses. Without any, they may use every address of the node or of `hosts`.
+    """
+    addresses = virtual or [address.ip for host in (node, *hosts) for _, address in host.facts.routable_addresses()]
     destinations = [ip for ip in addresses if ip.version == 4] or addresses
     interfaces = frozenset(interface.name for interface, _ in node.facts.routable_addresses())
     packet = Packet(port, (), tuple(destinations), interfaces, protocol="tcp")

@@ -205,7 +205,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
         ],
         remedies=(
             Remedy(
-                f"add a route to {next(iter(refused))} on {node.name}",
+                f"{'unblock the' if reason else 'add a'} route to {next(iter(refused))} on {node.name}",
                 node.name,
                 manual=f"Check `ip route` and `ip rule` on {node.name}. Remove any blackhole, unreachable or prohibit "
                 "route, or add the missing route. Also correct the persistent network configuration.",

@@ -151,7 +151,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         place="-".join(pairs[0]) if len(pairs) == 1 else f"UDP {port}",
         why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
         evidence=evidence,
-        remedies=(allow_udp(context, port),),
+        remedies=(allow_udp(context, [link_port(context, link) for link in link_numbers(context)]),),
         certain=False,  # the counters prove the loss, but not where it happens
     )
 
