@@ -133,7 +133,7 @@ def _with_subjects(finding: Finding) -> Finding:
     if finding.about:
         return finding
     part = part_of(finding.code)
-    if part in OF_RESOURCES:
+    if part is Part.SERVICE:
         return replace(finding, about=subjects_on([finding.place], part))
     nodes = () if part in _CLUSTER_WIDE else sorted(affected_nodes(finding))
     return replace(finding, about=subjects_on(nodes or ("",), part))
@@ -233,7 +233,7 @@ def _position(finding: Finding) -> tuple[object, ...]:
         _ROLE_ORDER.index(finding.role or Role.PROBLEM),
         _layer(part),
         not is_certain,
-        part is Part.OTHER,
+        part in (Part.OTHER, Part.AGREEMENT),  # views that differ usually agree again within seconds
     )
 
 

@@ -66,7 +66,7 @@ _CODES = {
     "fence-device-paused constraint-left-over",
 }
 OF_RESOURCES = frozenset({Part.RESOURCE, Part.REDUNDANCY, Part.SERVICE})
-"""The parts whose subject is the resource or service in `Finding.place`, and not a node."""
+"""The parts that belong to a resource or a service, and not to a node."""
 _PARTS = {code: part for part, codes in _CODES.items() for code in codes.split()}
 
 

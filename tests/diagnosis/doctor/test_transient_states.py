@@ -312,8 +312,8 @@ def finding(code: str, severity: Severity = Severity.ERROR) -> Finding:
     ("found", "first", "is_reported"),
     [
         ([finding("settling")], "settling", False),
-        ([finding("settling"), finding("unknown")], "settling", False),
-        ([finding("settling"), finding("silent-drop")], "settling", True),
+        ([finding("settling"), finding("answer-unusable")], "settling", False),
+        ([finding("settling"), finding("silent-drop")], "silent-drop", True),
         ([finding("settling", Severity.WARNING)], "majority-lost", True),
         ([finding("answer-unusable")], "majority-lost", True),
     ],
