@@ -155,7 +155,7 @@ class NodeUnreachableError(CorotuiError):
     `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run. `form_step` replaces a
     `next_step` that refers to flags or files, if the operator has a form for the SSH settings. `needs_password` is True
     if a prompt for a password or passphrase was declined or could not be shown. `is_refused` is True if the node's own
-    address has refused the connection. `address` is that IP address, if this machine tried to connect to it directly.
+    address has refused the connection. `address` is that IP address, if this machine tried its port 22 directly.
     """
 
     exit_code = 3

@@ -27,7 +27,7 @@ from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.ssh.fanout import SharedAttempts
 from corotui.ssh.login import STAGE_TIMEOUT, LoginClient
-from corotui.ssh.openssh import HostKeys, SshTarget, fingerprint, known_keys, remember_key, resolve_target
+from corotui.ssh.openssh import SSH_PORT, HostKeys, SshTarget, fingerprint, known_keys, remember_key, resolve_target
 from corotui.ssh.prompts import CachedPrompts, key_command
 from corotui.ssh.proxy_command import proxy_command
 from corotui.ssh.remote import RemoteShell
@@ -278,7 +278,8 @@ class Connector:
             step = (
                 "Check that the machine is running, that the address is correct, and that no firewall blocks the port."
             )
-        own = str(addresses[0][4][0]) if addresses and not self.is_jump_host else ""
+        # Another port may be forwarded by a gateway, which keeps answering ping when the node is off.
+        own = str(addresses[0][4][0]) if addresses and port == SSH_PORT and not self.is_jump_host else ""
         is_refused = failure.errno == errno.ECONNREFUSED and not self.is_jump_host
         raise NodeUnreachableError(
             what,

@@ -211,6 +211,18 @@ async def test_closed_port_fails_at_the_connect_stage(factory: ConnectionFactory
     assert factory.states() == ["connecting", "failed"]
 
 
+@pytest.mark.parametrize(("is_standard", "address"), [(True, "127.0.0.1"), (False, "")])
+async def test_only_the_standard_port_shows_that_an_address_is_the_nodes_own(
+    factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch, is_standard: bool, address: str
+) -> None:
+    port = free_port()
+    if is_standard:
+        monkeypatch.setattr("corotui.ssh.connect.SSH_PORT", port)
+    with pytest.raises(NodeUnreachableError) as caught:
+        await factory.shell(Node("a", "127.0.0.1", Ssh(port=port)))
+    assert caught.value.address == address
+
+
 async def test_unknown_host_name_fails_at_the_resolve_stage(factory: ConnectionFactory) -> None:
     with pytest.raises(NodeUnreachableError, match=r"no-such-host\.invalid") as caught:
         await factory.shell(Node("a", "no-such-host.invalid"))
