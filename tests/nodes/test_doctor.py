@@ -301,7 +301,9 @@ async def test_quorum_loss_is_reported_and_fixed_with_its_cause(ring: PracticeCl
         found = await diagnosed(ring, shells, "daemon-stopped")
         status = await query_ring(shells, ExpectedRing(tuple(node.name for node in ring.nodes)))
         [lost] = [finding for finding in status.findings if finding.code == "majority-lost"]
-        assert lost.what in found.why
+        cluster = Directory.open(ring.directory).read_cluster()
+        findings = (await examine(shells, cluster=cluster, conf=None)).findings
+        assert [item.what for item in findings if item.cause == found.key] == [lost.what]
         assert {remedy.node for remedy in found.chosen_remedies} == {"node1", "node3"}
         await fix(ring, found)
         await wait_until_healthy(ring, shells)

@@ -119,7 +119,7 @@ def test_plan_says_if_the_new_primary_lacks_a_synchronous_standby(driver: Driver
 
 @pytest.mark.parametrize("line", ["move db", "standby node1", "reboot node1"])
 def test_configured_probe_runs_in_a_change_but_not_in_a_plan(driver: Driver, monkeypatch, line: str) -> None:
-    attempt = AsyncMock(side_effect=lambda: "" if driver.cluster.hosts("db") else "down")
+    attempt = AsyncMock(side_effect=lambda _: "" if driver.cluster.hosts("db") else "down")
     monkeypatch.setattr("corotui.monitor.client_probe._run_command", attempt)
     configure(driver, 'probe_command = "true"')
     driver.plan(*line.split(), code=4)

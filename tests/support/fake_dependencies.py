@@ -80,6 +80,7 @@ _TARGETS = {
     "gather_facts": "corotui.workflow.nodes.gather_all",
     "probe": "corotui.workflow.nodes.observe",
     "examine": "corotui.workflow.examiner.examine",
+    "examine_briefly": "corotui.workflow.doctor.examine",
     "install_from_source": "corotui.workflow.builds.install",
 }
 """The import path of each dependency that can be replaced."""

@@ -300,7 +300,7 @@ async def test_doctor_diagnoses_failure_before_rollback(directory: Directory, ma
         seen.append((machines["node2"].etc / "corosync.conf").read_bytes())
         return Examination((finding("port-in-use", node="node2"),))
 
-    workflow = opened(directory, machines, examine=examine)
+    workflow = opened(directory, machines, examine_briefly=examine)
     (machines["node2"].root / "no-start").touch()
     outcome = await rolled_out(workflow)
     assert outcome.status is RolloutStatus.UNDONE
