@@ -178,8 +178,9 @@ class Examiner(Operations):
             if not any(node.hung for node in diagnosis.evidence if node.name in unread):
                 what += " Run `corotui why` to search them."
             self.report(Note(text=what))
-        self._unread_nodes = frozenset((*unread, *unreadable_nodes(report), *(item.node for item in report.unread)))
-        for name, gap in unreadable_nodes(report).items():
+        gaps = unreadable_nodes(report)
+        self._unread_nodes = frozenset((*unread, *gaps, *(item.node for item in report.unread)))
+        for name, gap in gaps.items():
             if name in read:
                 self.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
         for item in report.unread:

@@ -67,7 +67,10 @@ def _all_addresses(part: TextPart) -> list[Address]:
     addresses = [address for address in map(parse_address, texts) if address is not None]
     is_whole = len(addresses) == len(texts) and not _OMISSION.search(part.text)
     has_loopback = any(address.is_loopback for address in addresses)
-    return addresses if is_whole and has_loopback and not all(address.is_loopback for address in addresses) else []
+    has_other = any(not address.is_loopback for address in addresses)
+    if is_whole and has_loopback and has_other:
+        return addresses
+    return []
 
 
 def _owner(part: TextPart, document: Document) -> str:

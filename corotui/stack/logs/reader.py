@@ -124,7 +124,7 @@ class LogReader:
             lines = _sample(block, is_thorough=is_doubtful)
             repaired, cut_count = _repair(lines)
             if block.number == 1 and len(block.data) <= _FIRST_SAMPLE and len(lines) <= MAX_EXCERPT:
-                repaired = restore_messages(repaired)  # nobody retypes a long log
+                repaired = restore_messages(repaired)  # only short excerpts are retyped
             is_doubtful = repaired != lines
             if not is_doubtful:
                 self._count(lines, block)
