@@ -24,11 +24,11 @@ from corotui.cluster.finding import (
     without_guarded_commands,
 )
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.diagnosis.doctor.causes.services import DISABLED
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.errors import UsageError
 from corotui.monitor.health import Health, HealthState, describe_problems
+from corotui.monitor.pacemaker.codes import DISABLED
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
 NEXT = "next"

@@ -13,9 +13,9 @@ from functools import partial
 
 from corotui.cluster.events import Purpose
 from corotui.monitor.model import Ring, RunningOperation
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.proxmox_ha import HaStatus
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query, query_pacemaker_and_cib
-from corotui.monitor.resources import with_pacemaker
 from corotui.monitor.service_query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
 from corotui.ssh.connections import OpeningShell
 from corotui.ssh.fanout import Shells, wait_for_event
@@ -65,8 +65,8 @@ class ServiceWatch:
             self._signaled.set()
         cib = None if self._cib is None else self._cib.config
         operations = tuple(replace(item, since=since) for item, since in self._operations.items())
-        ring = with_pacemaker(ring, self._pacemaker)
-        return replace(ring, cib=cib, scheduler=self._scheduler, ha=self._ha, operations=operations)
+        ring = with_pacemaker(ring, self._pacemaker, cib)
+        return replace(ring, scheduler=self._scheduler, ha=self._ha, operations=operations)
 
     async def run(self, first_node: str) -> None:
         """Query the services until cancelled. `first_node` is queried while the membership is still unknown."""

@@ -11,7 +11,7 @@ from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring
-from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.service_probes import try_services, with_attempts
 from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import assess, logged_past, read_ring_logs
@@ -50,7 +50,7 @@ class StatusQuery(Operations):
             answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
             if answers and pacemaker is not None and cib is not None:
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)
-            ring = replace(with_pacemaker(ring, pacemaker), cib=None if cib is None else cib.config)
+            ring = with_pacemaker(ring, pacemaker, None if cib is None else cib.config)
             if probes:
                 ring = with_attempts(ring, await try_services(pacemaker, self.state.cluster.services))
             if for_overview:

@@ -18,11 +18,10 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.diagnosis.doctor.causes.services import unchecked_findings
+from corotui.diagnosis.doctor.causes.health import unchecked_findings
 from corotui.diagnosis.doctor.context import build_context
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.expected import ExpectedRing
@@ -39,14 +38,16 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, DeviceView, LinkView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_trouble
+from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
-from corotui.monitor.resources import with_pacemaker
 from corotui.monitor.service_probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
 from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.agents import holds_data
+from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
@@ -60,6 +61,8 @@ from tests.support.overviews import DB, NODES, POWER, VIP, scores
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
 from tests.support.stability import failed_link, paused, with_past
 from tests.support.states import NAMES, NOW
+
+DISABLED_DEVICE = FenceDevice("ipmi", "fence_ipmilan", is_disabled=True)
 
 
 def corosync(changed: tuple[str, ...] = ("node3",), device_votes: int = 0, **fields: object) -> Ring:
@@ -90,7 +93,7 @@ def replicating(state: ReplicaState, *, blocks_writes: bool = False) -> Ring:
     answers = {("pgsql", DB.serving): {"node3": Replica(state, source=ReplicaSource.POSTGRESQL, taken_at=NOW)}}
     answers["pgsql", DB.serving][DB.serving[0]] = Replica(blocks_writes=blocks_writes)
     status = with_redundancy(ring.pacemaker, ring.cib, answers)
-    return replace(with_pacemaker(corosync(NAMES, has_pacemaker=True), status), cib=ring.cib)
+    return with_pacemaker(corosync(NAMES, has_pacemaker=True), status, ring.cib)
 
 
 def guest(state: str) -> Ring:
@@ -151,7 +154,7 @@ EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.REPLICATION_UNKNOWN: replicating(ReplicaState.UNKNOWN),
     HealthKind.PROBE_FAILED: with_attempts(database(), {"pgsql": ClientAttempt("TCP port 5432", "refused")}),
     HealthKind.NO_SSH: corosync(reachable=False),
-    HealthKind.PACEMAKER_WARNING: database(power=replace(POWER, is_off=True)),
+    HealthKind.PACEMAKER_WARNING: database(cib=replace(scores(1000, 1001, 990), devices=(DISABLED_DEVICE,))),
     HealthKind.SERVICE_PARTIAL: database(vip=replace(VIP, nodes=(), is_off=True)),
     HealthKind.WRITES_BLOCKED: replicating(ReplicaState.IN_SYNC, blocks_writes=True),
     HealthKind.UNSTABLE: with_past(corosync(), NOW, *paused("node2", NOW - 60)),
@@ -213,7 +216,7 @@ def test_recorded_states_that_block_a_change_are_shown_and_explained(version: st
     outputs = json.loads(lzma.decompress((RECORDINGS / f"states-{version}.json.xz").read_bytes()))
     for name, text in CIBS.items():
         cib = parse_cib(text)
-        ring = replace(with_pacemaker(corosync(), parse_status(outputs[name], NOW, cib)), cib=cib.config)
+        ring = with_pacemaker(corosync(), parse_status(outputs[name], NOW, cib), cib.config)
         for problem in blocking(ring):
             assert_shown(ring, problem.kind)
             assert doctor(ring) - {"fencing-off", "resource-no-monitor", "resource-not-checked"}, name

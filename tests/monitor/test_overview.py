@@ -15,8 +15,8 @@ from corotui.monitor.overview.grid import GridCell, InstanceState, RowKind
 from corotui.monitor.overview.model import OverviewBuilder, make_overview
 from corotui.monitor.overview.nodes import NodeCondition
 from corotui.monitor.overview.text import describe_trouble
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.proxmox_ha import parse_ha
-from corotui.monitor.resources import with_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
@@ -116,7 +116,7 @@ def test_every_recorded_state_has_troubles_unless_it_works_and_details_without_s
     for name, text in CIBS.items():
         cib = parse_cib(text)
         state = parse_status(outputs[name], NOW, cib)
-        ring = replace(with_pacemaker(console_states.ring().ring, state), cib=cib.config)
+        ring = with_pacemaker(console_states.ring().ring, state, cib.config)
         overview = make_overview(ring)
         assert overview.troubles or not cluster_health(ring).problems, name
         assert all(describe_trouble(trouble) for trouble in overview.troubles)
@@ -184,7 +184,7 @@ def test_fence_device_that_is_merely_stopped_does_not_displace_the_services() ->
 
 def test_lost_node_shows_no_ban() -> None:
     ring = overviews.failed_group().ring
-    lost = replace(with_pacemaker(console_states.ring(healthy=False).ring, ring.pacemaker), cib=ring.cib)
+    lost = with_pacemaker(console_states.ring(healthy=False).ring, ring.pacemaker, ring.cib)
     [row] = [row for row in make_overview(lost).rows if row.name == "web"]
     assert sorted(row.cells) == ["node1", "node2"]
 

@@ -12,8 +12,8 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.health import ring_document
 from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.resource_events import ResourceTracker
-from corotui.monitor.resources import with_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.query import parse_pacemaker
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
@@ -62,7 +62,7 @@ def findings(state: Pacemaker, members: tuple[str, ...] = NAMES) -> tuple[Findin
             "cluster-maintenance",
             NAMES,
             "warning",
-            ["pacemaker-maintenance"],
+            ["pacemaker-maintenance", "resource-unmanaged"],
             "maintenance mode, 3 of 3 online, 3 resources running",
         ),
         ("failed-resource", NAMES, "ok", ["resource-failed-once"], "3 of 3 online, db and web running"),
@@ -74,7 +74,7 @@ def findings(state: Pacemaker, members: tuple[str, ...] = NAMES) -> tuple[Findin
             ["node-unclean"],
             "2 of 3 online, node2 unclean, vip unknown, db running",
         ),
-        ("no-quorum", NAMES[:1], "error", ["resource-stopped"] * 2, "1 of 3 online, db and web stopped"),
+        ("no-quorum", NAMES[:1], "error", ["resource-stopped"], "1 of 3 online, db and web stopped"),
         ("no-dc", NAMES, "ok", [], "no DC elected yet, resource states unknown"),
         ("pacemaker-stopped", NAMES, "error", ["pacemaker-stopped"], "stopped"),
         ("stopped-on-one-3.0", NAMES, "warning", ["pacemaker-stopped"], "2 of 3 online, db and vip running"),
@@ -98,13 +98,13 @@ def test_stopped_resource_finding_mentions_missing_fence_device() -> None:
     state = recorded_state("healthy")
     first = replace(state, fences=True, resources=(replace(state.resources[0], nodes=()),))
     (finding,) = findings(first)
-    assert "fence device" in finding.why
+    assert "fence device" in finding.what
 
 
 def test_remedy_ends_maintenance_mode_automatically_only_if_all_nodes_are_online() -> None:
     """An offline node would be fenced."""
     state = recorded_state("cluster-maintenance")
-    (all_online,) = findings(state)
+    all_online, _ = findings(state)
     assert all_online.remedies[0].commands == ("crm maintenance off",)
     lost = replace(state, nodes=(*state.nodes[:2], replace(state.nodes[2], online=False)))
     found = findings(lost, NAMES[:2])

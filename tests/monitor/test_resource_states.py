@@ -13,8 +13,8 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.pacemaker.findings import pacemaker_findings
 from corotui.monitor.resource_events import ResourceTracker
-from corotui.monitor.resources import pacemaker_findings
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.query import parse_pacemaker
@@ -43,8 +43,9 @@ def load(request: pytest.FixtureRequest) -> Load:
     return parse
 
 
-def findings(state: Pacemaker) -> tuple[Finding, ...]:
-    return pacemaker_findings(state, Ring(True, True, 3, NODES, ()))
+def findings(state: Pacemaker, cib_name: str = "") -> tuple[Finding, ...]:
+    config = parse_cib(monitored(CIBS[cib_name])).config if cib_name else None
+    return pacemaker_findings(state, Ring(True, True, 3, NODES, ()), config)
 
 
 def events(*states: Pacemaker) -> list[RingEvent]:
@@ -98,7 +99,7 @@ def test_resource_states_and_findings(load: Load, name: str, states: str, codes:
     assert [resource.state for resource in state.service_resources] == states.split()
     lacks_scores = with_cib and name in ("primary", "replica-failed", "replica-down")
     expected = [*codes.split(), "resource-no-failover"] if lacks_scores else codes.split()
-    assert [finding.code for finding in findings(state)] == expected
+    assert [finding.code for finding in findings(state, name if with_cib else "")] == expected
 
 
 @pytest.mark.parametrize(
@@ -110,7 +111,7 @@ def test_resource_states_and_findings(load: Load, name: str, states: str, codes:
     ],
 )
 def test_cib_determines_whether_an_idle_resource_is_a_problem(load: Load, name: str, codes: list[str]) -> None:
-    assert [finding.code for finding in findings(load(name))] == codes
+    assert [finding.code for finding in findings(load(name), name)] == codes
 
 
 @pytest.mark.parametrize("with_cib", [True, False])

@@ -20,8 +20,8 @@ from corotui.monitor.health import HealthState, cluster_health, ring_document
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.query import unreachable_view
-from corotui.monitor.resources import with_pacemaker
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus

@@ -8,8 +8,8 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent, RunningOperation
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
-from corotui.monitor.resources import with_pacemaker
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.awaited import FENCING
 from corotui.stack.pacemaker.cib import Cib, FenceDevice, FencingLevel
@@ -52,7 +52,7 @@ def with_services(
     cib = cib or scores(1000, 1001, 990)
     state = Pacemaker(PacemakerStatus.KNOWN, "node1", NOW, quorate=True, fences=True, nodes=NODES, dc="node1")
     state = with_redundancy(replace(state, resources=resources, **status), cib)
-    return replace(base, ring=replace(with_pacemaker(base.ring, state), cib=cib))
+    return replace(base, ring=with_pacemaker(base.ring, state, cib))
 
 
 def database(*, age: float = 0.0) -> WorkflowState:

@@ -14,8 +14,8 @@ from corotui.cli.exporter.series import BackgroundResults, ring_metrics
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.model import Ring
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
-from corotui.monitor.resources import with_pacemaker
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.redundancy import with_redundancy
@@ -51,7 +51,7 @@ def recorded(name: str, **changes: Any) -> Ring:
     """Return a healthy corosync cluster with a recorded state of Pacemaker. `changes` replaces fields of that state."""
     cib = parse_cib(CIBS[name])
     state = replace(parse_status(_STATUS[name], NOW, cib), **changes)
-    return replace(with_pacemaker(cluster(has_pacemaker=True), state), cib=cib.config)
+    return with_pacemaker(cluster(has_pacemaker=True), state, cib.config)
 
 
 def without_successor() -> Ring:

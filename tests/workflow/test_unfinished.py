@@ -16,7 +16,7 @@ from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor.change_record import KnownChanges
 from corotui.monitor.health import HealthState, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.stack.pacemaker.status_xml import parse_status
 
 NAMES = ("node1", "node2", "node3")

@@ -16,9 +16,10 @@ from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.diagnosis.doctor.incident_findings import with_incidents
 from corotui.diagnosis.doctor.next_step import guide
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
-from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
 
 
@@ -54,7 +55,9 @@ def advise(case: Case, findings: Sequence[Finding]) -> tuple[Health | None, Guid
     if case.context is None:
         return None, NO_GUIDANCE
     pacemaker = next((node.pacemaker for node in case.context.nodes if node.pacemaker), None)
-    ring = replace(with_pacemaker(case.context.ring, pacemaker), change=next(iter(case.unfinished or ()), None))
+    view = pacemaker_view(case.context)
+    ring = with_pacemaker(case.context.ring, pacemaker, view.cib if view else None)
+    ring = replace(ring, change=next(iter(case.unfinished or ()), None))
     health = with_outages(cluster_health(ring), findings)
     return health, guide(case.context, findings, health)
 

@@ -14,10 +14,10 @@ from corotui.diagnosis.doctor.injected_fault import InjectedFault
 from corotui.diagnosis.doctor.listeners import TcpListener
 from corotui.diagnosis.doctor.loaded_files import LoadedFiles
 from corotui.diagnosis.doctor.network_state import NetworkState
-from corotui.diagnosis.doctor.pacemaker.model import PacemakerHost
 from corotui.monitor.liveness import LifeProbes
 from corotui.monitor.model import ClientAttempt, NodeView
 from corotui.monitor.node_report import KnetCounters, NodeReport
+from corotui.monitor.pacemaker.host import PacemakerHost
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 from corotui.stack.facts.daemons import DaemonProcess, Service

@@ -11,7 +11,6 @@ from dataclasses import replace
 
 from corotui.cluster.finding import CHANGED, COMPARED, SECOND_INSTANCES, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_list
-from corotui.diagnosis.doctor.causes.placement import READ_ONLY
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.differences import (
     ProfileDifference,
@@ -24,10 +23,11 @@ from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.symptoms import STOPPED_DAEMONS, FindingSubject, subject_of
 from corotui.diagnosis.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.diagnosis.incidents.model import LoggedChange
-from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before, references
-from corotui.monitor.resource_findings import STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
+from corotui.monitor.pacemaker.codes import READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.service_probes import PROBE_FAILED
 from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.agents import traits_of
 
 _MAX_QUOTE = 200

@@ -10,9 +10,9 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes.pacemaker import explained
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resources import general_findings, remembered_node
+from corotui.monitor.pacemaker.nodes import general_findings, remembered_node
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.offline import OfflineCluster
 from corotui.stack.pacemaker.services import ServiceState

@@ -15,9 +15,9 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.listeners import PACEMAKER_UNIT
-from corotui.diagnosis.doctor.pacemaker.corrections import remount_step
-from corotui.diagnosis.doctor.pacemaker.failures import named_paths
 from corotui.diagnosis.doctor.symptoms import FindingSubject
+from corotui.monitor.pacemaker.corrections import remount_step
+from corotui.monitor.pacemaker.failures import named_paths
 from corotui.patterns import regex
 from corotui.stack.logs.last_errors import names_system_error
 

@@ -19,18 +19,18 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.causes import data
 from corotui.diagnosis.doctor.causes.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL, objections_to_declaring
-from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.causes.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
 from corotui.diagnosis.doctor.guidance import Guidance
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.resource_findings import WRITES_BLOCKED
-from corotui.monitor.resources import RUNS_TWICE, STOPPED, UNCLEAN
+from corotui.monitor.pacemaker.codes import RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
+from corotui.monitor.pacemaker.fencing import fencing_obstacle
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState

@@ -193,10 +193,10 @@ def _described(failure: Failure, element: ET.Element) -> Failure:
     if result in ("", "complete", "done", "error"):
         result = attribute_of(element, "exitstatus").lower() or result
     if element.get("exitreason", "") not in _NO_REASONS:
-        reason = f'"{failure.reason}" ({result})'
+        reason = f'"{failure.reason}"; result: {result}'
     elif result in _RESULTS:
-        reason = f"{_RESULTS[result]} ({result})"
+        reason = f"{_RESULTS[result]}; result: {result}"
     else:
-        reason = f"the agent gave no reason ({result})"
+        reason = f"the agent gave no reason; result: {result}"
     is_probe = element.get("op_key", "").endswith("_monitor_0")
     return replace(failure, reason=reason, task="probe" if is_probe else failure.task)

@@ -16,8 +16,9 @@ from corotui.diagnosis.doctor.error_findings import retry_remedy
 from corotui.diagnosis.doctor.file_subjects import SOME_NODE, STOPPED_RESOURCES
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resource_findings import INSTANCE_MISSING, STANDBY_UNFIT, failure_evidence, failures_of
-from corotui.monitor.resources import pacemaker_findings
+from corotui.monitor.pacemaker.codes import INSTANCE_MISSING, STANDBY_UNFIT
+from corotui.monitor.pacemaker.findings import pacemaker_findings
+from corotui.monitor.pacemaker.nodes import failure_evidence, failures_of
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.pacemaker.values import INFINITY, PROMOTION_SCORE, format_score, parse_score
@@ -103,11 +104,13 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     state = status.state
     if finding.code == "node-unclean":
         return _unclean(status, finding)
-    if finding.code in (*_FAILURE_CODES, "resource-stopped", "resource-not-promoted"):
-        finding = replace(finding, about=(_resource_subject(state, finding),))
-    if finding.code in _FAILURE_CODES and finding.evidence:
-        finding = _with_failure_first(finding)
-    elif finding.code in ("resource-stopped", "resource-not-promoted") and not status.shows_quorum:
+    if finding.code in _FAILURE_CODES or (
+        finding.code == "resource-not-promoted" and failures_of(state, finding.place)
+    ):
+        finding = replace(finding, about=(Subject(Part.RESOURCE, finding.place),))
+    elif finding.code in ("resource-stopped", "resource-not-promoted"):
+        finding = replace(finding, about=(STOPPED_RESOURCES,))
+    if finding.code in ("resource-stopped", "resource-not-promoted") and not status.shows_quorum:
         finding = replace(finding, why="The output does not show whether the cluster has quorum.")
     elif finding.code == "resource-stopped" and state.quorate and not status.shows_options:
         has_node = not status.shows_nodes or any(node.state == "online" for node in state.nodes)
@@ -123,30 +126,11 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     return finding
 
 
-def _resource_subject(state: Pacemaker, finding: Finding) -> Subject:
-    """The checks do not state the resource of a finding, but its evidence has the failures of that resource."""
-    for name in dict.fromkeys(failure.resource for failure in state.failures):
-        if finding.evidence == failure_evidence(failures_of(state, name)):
-            return Subject(Part.RESOURCE, name)
-    failed = [resource.name for resource in state.resources if resource.failed or resource.blocked]
-    if finding.code not in _FAILURE_CODES:
-        return STOPPED_RESOURCES
-    return Subject(Part.RESOURCE, failed[0] if len(failed) == 1 else "")
-
-
 def _is_proven(status: SavedStatus, code: str) -> bool:
     """False if a missing line, a cut line or a dependency on a disabled resource would look the same."""
     if code == "resource-stopped" and status.has_disabled:
         return False
     return code not in _FROM_ABSENCE or (status.instances.is_whole and not status.unread)
-
-
-def _with_failure_first(finding: Finding) -> Finding:
-    first = finding.evidence[0]
-    nodes = sorted({item.node or "" for item in finding.evidence if item.text == first.text})
-    what = f"{finding.what} On {format_list(nodes)}, its {first.text}."
-    why = finding.why if finding.code == "fence-device-down" else ""
-    return replace(finding, what=what, why=why, evidence=finding.evidence[1:])
 
 
 def _unclean(status: SavedStatus, finding: Finding) -> Finding:

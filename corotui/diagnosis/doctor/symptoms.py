@@ -12,21 +12,19 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
-from corotui.diagnosis.doctor.causes.placement import READ_ONLY
 from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
-from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
-from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.diagnosis.incidents.suspects import references
 from corotui.monitor import pmxcfs
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.resource_findings import MISPLACED
-from corotui.monitor.resources import STOPPED
+from corotui.monitor.pacemaker.codes import MISPLACED, READ_ONLY, STOPPED
+from corotui.monitor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
+from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.logs.failure_logs import Quote, daemon_errors
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import lines_of_kind
+from corotui.stack.logs.references import references
 from corotui.stack.messages import start_reasons
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from math import inf
 
@@ -17,6 +17,7 @@ from corotui.classes import dataclass
 from corotui.diagnosis.incidents.index import TIME
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.patterns import regex
+from corotui.stack.logs.references import COMMON_PATHS, references
 from corotui.stack.pacemaker.values import HOLD_PREFIX
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed
@@ -24,12 +25,10 @@ _JUST_BEFORE = 120.0
 _MAX_LISTED = 5
 MAX_FILE_AGE = 86400.0  # a daemon reads a broken file only at its next start
 _WORD = regex(r"[\w./@:+-]+")
-_REFERENCE = regex(r"(?<![\w.])(?:/[\w.@+-]+){2,}|\b\d{1,3}(?:\.\d{1,3}){3}\b|\b[a-z]+(?:-[a-z]+)+\b")
 _ADDRESS = regex(r"\d{1,3}(?:\.\d{1,3}){3}")
 _SUFFIX = regex(r"\.(?:service|mount|socket)(?:\.d)?$|(?<=\d)/\d{1,3}$|\.conf$")
 _CLUSTER_TOOL = regex(r"(?:^|/)(?:pcs|crm|crm_\w+|cibadmin|ha-manager) ")
 _PROMOTION_SCORE = regex(r"(?:set|removed) master-\S+")
-_COMMON_PATHS = frozenset({"/etc/passwd", "/etc/group", "/dev/null", "/usr/bin", "/var/lib", "/var/log", "/var/run"})
 _NETWORK_TOOLS = (
     *("nft", "nftables", "iptables", "netfilter-persistent", "ufw", "firewalld", "firewall-cmd", "ip", "tc", "ethtool"),
     *("ifdown", "ifreload", "networking", "networkctl", "systemd-networkd", "netplan", "nmcli", "NetworkManager"),
@@ -69,12 +68,6 @@ class ObservedSymptom:
     """True if a link or an address was lost, which any tool for the firewall or the interfaces can cause."""
     is_running: bool = False
     """True if something that was running has ended, which the stop of a unit can explain."""
-
-
-def references(texts: Iterable[str]) -> set[str]:
-    """Return the paths, addresses and option names in messages."""
-    found = {match.rstrip(".") for text in texts for match in _REFERENCE.findall(text)}
-    return found - _COMMON_PATHS
 
 
 def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> tuple[LoggedChange, ...]:
@@ -218,7 +211,7 @@ def refers_to(word: str, name: str, *, is_package: bool = False) -> bool:
     if is_package:
         return re.match(rf"(?:lib)?{re.escape(name)}(?![a-z])", word) is not None
     if name.startswith("/"):
-        is_above = name.startswith(f"{word}/") and word.count("/") > 1 and word not in _COMMON_PATHS
+        is_above = name.startswith(f"{word}/") and word.count("/") > 1 and word not in COMMON_PATHS
         return is_above or word.startswith(f"{name}/")
     if word.startswith(_FOREIGN_PATHS):
         return False

@@ -32,7 +32,9 @@ from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.health import cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
-from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN, pacemaker_findings, with_pacemaker
+from corotui.monitor.pacemaker.codes import UNCLEAN
+from corotui.monitor.pacemaker.findings import pacemaker_findings, with_pacemaker
+from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import pause_command
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold

@@ -12,7 +12,8 @@ from corotui.changes.actions.requests import MoveRequest
 from corotui.cluster.finding import Severity
 from corotui.engine.approve.approval import required_flags
 from corotui.monitor.health import HealthKind, pacemaker_problems
-from corotui.monitor.resource_findings import resource_findings
+from corotui.monitor.model import Ring
+from corotui.monitor.pacemaker.findings import pacemaker_findings
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.pacemaker.services import ServiceState
 from tests.support.action_plans import plan_of
@@ -68,10 +69,10 @@ async def test_review_and_plan_agree_with_what_pacemaker_does(tools, stickiness,
 @pytest.mark.parametrize("address", [VIP, GROUP, primitive("vip", ADDRESS, resource_stickiness=9000)])
 async def test_command_of_the_doctor_brings_the_address_to_the_primary(tools, address):
     text = after_takeover(tools, tied(5000, address))
-    state = (await tools.load(text)).state
-    assert HealthKind.SERVICE_DOWN in {problem.kind for problem in pacemaker_problems(state)}
-    assert "resource-misplaced" in {finding.code for finding in resource_findings(state)}
+    cluster = await tools.load(text)
+    assert HealthKind.SERVICE_DOWN in {problem.kind for problem in pacemaker_problems(cluster.state)}
     finding = (await tools.diagnose(text))[0]
+    assert pacemaker_findings(cluster.state, Ring(True, True, 3, (), ()), cluster.cib.config)[0].what == finding.what
     assert (finding.severity, finding.code, finding.place) == (Severity.ERROR, "resource-misplaced", "vip")
 
     (service,) = (await tools.load(after_advice(tools, text, finding.remedies[0].manual))).state.services

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import exit_codes
-from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind
 from corotui.errors import FileError
+from corotui.monitor.pacemaker.obstacles import ObstacleKind
 from corotui.stack.pacemaker import query
 from corotui.stack.pacemaker.offline import local_shell, with_planned_actions
 from corotui.stack.pacemaker.services import ServiceState

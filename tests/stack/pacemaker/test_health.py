@@ -9,7 +9,7 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import PacemakerChange, Severity
 from corotui.monitor.health import HealthKind, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resources import with_pacemaker
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,
@@ -38,7 +38,8 @@ def database(tools: Tools, standby_score: int = 1000, constraints: str = "") -> 
 
 async def status(tools: Tools, text: str) -> Ring:
     views = tuple(NodeView(name, True, 0.0, running=True, members=NODES, has_pacemaker=True) for name in NODES)
-    return with_pacemaker(Ring(True, True, 3, NODES, views), (await tools.load(monitored(text))).state)
+    cluster = await tools.load(monitored(text))
+    return with_pacemaker(Ring(True, True, 3, NODES, views), cluster.state, cluster.cib.config)
 
 
 @pytest.mark.parametrize(("score", "state"), [(1000, CheckState.OK), (-1000, CheckState.WARNING)])

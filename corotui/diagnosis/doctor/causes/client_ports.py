@@ -12,9 +12,10 @@ from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.listeners import TcpListener
-from corotui.diagnosis.doctor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.model import ClientAttempt
+from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.service_probes import probe_findings
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening

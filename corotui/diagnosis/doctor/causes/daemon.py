@@ -31,7 +31,7 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.traffic import STATS, exited_recently
 from corotui.errors import UNRESPONSIVE_ADVICE
 from corotui.monitor.membership import sudo_refusal
-from corotui.monitor.resources import STOPPED as PACEMAKER_STOPPED
+from corotui.monitor.pacemaker.codes import STOPPED as PACEMAKER_STOPPED
 from corotui.patterns import regex
 from corotui.setup.network.names import correct_names_remedy
 from corotui.setup.prerequisites.corosync import conf_diagnostics

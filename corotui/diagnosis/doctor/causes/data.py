@@ -10,11 +10,12 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.subject import Part, subjects_on
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
-from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resource_findings import WRITES_BLOCKED
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
+from corotui.monitor.pacemaker.codes import WRITES_BLOCKED
+from corotui.monitor.pacemaker.fencing import fencing_obstacle
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource

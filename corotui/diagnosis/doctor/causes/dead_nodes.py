@@ -8,16 +8,18 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.data import lost_primaries
-from corotui.diagnosis.doctor.causes.fencing import fencing_obstacle
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.liveness import LifeProbes, LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.resources import STILL_RUNNING_RISK, UNCLEAN
+from corotui.monitor.pacemaker.codes import UNCLEAN
+from corotui.monitor.pacemaker.fencing import fencing_obstacle
+from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.pacemaker.commands import pause_command, resumption_remedy
 from corotui.stack.pacemaker.data_loss import describe_data
 from corotui.stack.pacemaker.holds import PAUSED

@@ -9,17 +9,20 @@ from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.causes import fencing, health, placement, services
+from corotui.diagnosis.doctor.causes import health, placement
 from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon_findings
 from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
-from corotui.diagnosis.doctor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
-from corotui.diagnosis.doctor.pacemaker.reasons import lacks_fence_device
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView, pacemaker_view
-from corotui.monitor.resources import STOPPED, UNCLEAN, general_findings, pacemaker_findings, split_findings
+from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
+from corotui.monitor.pacemaker.codes import STOPPED, UNCLEAN
+from corotui.monitor.pacemaker.findings import is_loss_of_node, pacemaker_findings, protection_findings, with_reason
+from corotui.monitor.pacemaker.instances import instance_findings
+from corotui.monitor.pacemaker.nodes import general_findings, split_findings
+from corotui.monitor.pacemaker.obstacles import ObstacleKind, standby_failure
+from corotui.monitor.pacemaker.outages import ServiceOutage, find_outages, outage_finding
+from corotui.monitor.pacemaker.running import dead_resources, services_of
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.unfinished import MAINTENANCE
-from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
@@ -52,7 +55,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
         yield from split_findings(state, context.ring)
         yield from explained(view, [*daemons, *others], is_quorate=context.ring.quorate, surplus=surplus)
         yield from placement.running_elsewhere(context, view)
-        yield from services.unchecked_findings(view)
+        yield from health.unchecked_findings(view)
         return
     yield from daemons
     if state.standing is PacemakerStatus.STARTING and not daemons:
@@ -92,19 +95,16 @@ def explained(
 
     `surplus` has the nodes that Pacemaker lists although corosync.conf does not.
     """
-    findings = [_with_reason(view, finding, surplus) for finding in general]
+    findings = [with_reason(view, finding, surplus) for finding in general]
     outages: list[Finding] = []
-    for outage in services.find_outages(view):
-        root = outage.explanation.root
+    for outage in find_outages(view):
         obstacles = outage.explanation.obstacles
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
         if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
             continue
-        if any(item.code == UNCLEAN and item.node == root.name for item in findings):
-            continue  # the failed connection to a remote node is the loss of that node
-        if len(obstacles) == 1 and fencing.fencing_failure(view, obstacles[0].node) == (root, obstacles[0]):
-            continue  # the finding for the node has this failure, and a cleanup would not prevent the fencing
-        finding = services.outage_finding(view, outage)
+        if is_loss_of_node(view, outage, findings):
+            continue
+        finding = outage_finding(view, outage)
         if outage.kind is ObstacleKind.OFFLINE and any(_is_daemon_fault(item, nodes) for item in findings):
             findings = [_with_outage(item, outage) if _is_daemon_fault(item, nodes) else item for item in findings]
             continue
@@ -120,18 +120,16 @@ def explained(
         outages.append(finding)
     findings = [_with_dead_resources(view, finding) for finding in findings]
     shutdowns = list(blocked_shutdowns(view))
-    protection = [*fencing.fencing_findings(view), *services.running_findings(view)]
-    protection.sort(key=lambda finding: finding.code != "node-unhealthy")  # it also bans the fence devices
-    if outages and lacks_fence_device(view):
-        protection = [finding for finding in protection if finding.code != "node-unfenceable"]
+    protection = protection_findings(view, has_outage=bool(outages))
     if any(finding.code == UNCLEAN for finding in findings) or not is_quorate:
         protection = [finding for finding in protection if finding.severity is Severity.ERROR]
     else:
-        protection += health.remaining_findings(view, [*shutdowns, *findings, *outages, *protection])
+        found = [*shutdowns, *findings, *outages, *protection]
+        protection += (*instance_findings(view, found), *health.unsettled_findings(view, found))
     return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
 
 
-def _with_pending_recovery(outage: services.ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:
+def _with_pending_recovery(outage: ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:
     """Return the finding for a failure. In maintenance mode, the end of that mode is what starts the recovery."""
     mode = next((item for item in others if item.code == MAINTENANCE), None)
     if mode is None or outage.explanation.root.blocked:
@@ -144,34 +142,16 @@ def _is_daemon_fault(finding: Finding, nodes: set[str]) -> bool:
     return finding.code in (STOPPED, NOT_JOINED) and finding.node in nodes
 
 
-def _with_outage(finding: Finding, outage: services.ServiceOutage) -> Finding:
+def _with_outage(finding: Finding, outage: ServiceOutage) -> Finding:
     why = f"{finding.why} No other node can run {format_list(outage.names, most=8)}."
     return replace(finding, severity=Severity.ERROR, why=why)
-
-
-def _with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str]) -> Finding:
-    if finding.code == UNCLEAN and finding.node in surplus:
-        return fencing.leftover_finding(view, finding)
-    if finding.code == UNCLEAN:
-        return fencing.unclean_finding(view, finding)
-    if finding.code == "node-standby" and (cause := standby_failure(view, finding.node or "")):
-        resource, failure = cause
-        obstacles = [failure_obstacle(view, resource, failure)]
-        return replace(
-            finding,
-            what=f"{finding.node} is in standby because {resource.name} has on-fail=standby and "
-            f"{clauses(obstacles)[0]}.",
-            evidence=obstacle_evidence(view, resource, obstacles),
-            remedies=(cleanup_remedy(view.state, resource, may_fail_again=True),),
-        )
-    return finding
 
 
 def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
     """Turn a finding about maintenance mode into an error if a resource has died unnoticed in that mode."""
     if finding.code not in (_SETTINGS[ObstacleKind.MAINTENANCE], _SETTINGS[ObstacleKind.NODE_MAINTENANCE]):
         return finding
-    dead = [name for name, node in services.dead_resources(view).items() if finding.node in (None, node)]
+    dead = [name for name, node in dead_resources(view).items() if finding.node in (None, node)]
     if not dead:
         return finding
     return replace(
@@ -179,5 +159,5 @@ def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
         severity=Severity.ERROR,
         what=f"{format_list(dead, most=3)} {'is' if len(dead) == 1 else 'are'} not running, and Pacemaker has not "
         f"noticed because {finding.node or 'the whole cluster'} is in maintenance mode.",
-        breaks=services.services_of(view, dead),
+        breaks=services_of(view, dead),
     )

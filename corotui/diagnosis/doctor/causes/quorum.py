@@ -36,8 +36,8 @@ from corotui.diagnosis.doctor.traffic import exited_recently, is_accounted_for
 from corotui.monitor import pmxcfs
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
+from corotui.monitor.pacemaker.nodes import partition_stop
 from corotui.monitor.qdevice import find_qdevice_faults
-from corotui.monitor.resources import partition_stop
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import diagnostic_event, line_event, lines_of_kind

@@ -6,10 +6,10 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
-from corotui.diagnosis.doctor.pacemaker.failover import nodes_without_failover
 from corotui.diagnosis.doctor.pacemaker.intent import loose_colocations
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
 from corotui.errors import CorotuiError
+from corotui.monitor.pacemaker.failover import nodes_without_failover
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_timeouts import operation_timeout
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from corotui.diagnosis.doctor.pacemaker.obstacles import (
+from corotui.monitor.pacemaker.obstacles import (
     DELIBERATE,
     Obstacle,
     ObstacleKind,
@@ -10,7 +10,7 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import (
     promotion_obstacles,
     start_obstacles,
 )
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import DependencyKind
 
@@ -68,7 +68,9 @@ def lost_nodes(view: PacemakerView, resource: Resource) -> tuple[Obstacle, ...]:
     by_node = alternatives(view, resource)
     obstacles = sorted((found[0] for found in by_node.values() if found), key=lambda obstacle: obstacle.kind)
     unintended = [obstacle for obstacle in obstacles if _is_unintended(view, obstacle)]
-    if all(by_node.values()) and unintended and not view.scheduler.recovers.get(resource.name):
+    # Only a simulation shows whether capacities and promotion scores really prevent a failover.
+    may_stay_down = view.depth is Depth.SCHEDULER and not view.scheduler.recovers.get(resource.name)
+    if all(by_node.values()) and unintended and may_stay_down:
         return tuple(obstacles)
     reported = (ObstacleKind.FAILURE, ObstacleKind.LEFTOVER_BAN, ObstacleKind.ATTRIBUTE_RULE)
     return tuple(obstacle for obstacle in unintended if obstacle.kind in reported)

@@ -7,16 +7,17 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
 from corotui.cluster.phrasing import format_list, format_span
-from corotui.diagnosis.doctor.pacemaker.corrections import correction, waiting_step
-from corotui.diagnosis.doctor.pacemaker.failures import failure_evidence, has_error
-from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, ObstacleKind, attribute_source
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.corrections import correction, waiting_step
+from corotui.monitor.pacemaker.failures import failure_evidence, has_error
+from corotui.monitor.pacemaker.obstacles import Obstacle, ObstacleKind, attribute_source
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
 from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 
+HEADLINE_CLAUSES = 3
 _CLAUSES = {
     ObstacleKind.NO_QUORUM: "the cluster has no quorum",
     ObstacleKind.UNCLEAN_NODE: "{nodes} has not been fenced",
@@ -56,7 +57,6 @@ _CLAUSES = {
     ObstacleKind.UNKNOWN: "of a reason that corotui could not determine{details}",
 }
 _ADVICE = {
-    ObstacleKind.UNMANAGED: "Check the meta attributes that have a rule, also in rsc_defaults.",
     ObstacleKind.ACTIVE_TWICE: "Stop one instance by hand, then clean up the resource.",
     ObstacleKind.REPLICA: "Add a node, or lower the number of replicas.",
     ObstacleKind.BLOCKED: "Run `crm_simulate --live-check --run` on a node.",
@@ -93,6 +93,11 @@ def clauses(obstacles: Sequence[Obstacle]) -> list[str]:
         detail = _LONG_NUMBER.sub("", obstacle.detail) if obstacle.failure else obstacle.detail
         groups.setdefault((obstacle.kind, obstacle.subject, detail), []).append(obstacle)
     return [_clause(group) for group in groups.values()]
+
+
+def describe(obstacles: Sequence[Obstacle], most: int = HEADLINE_CLAUSES) -> str:
+    """Return the first clauses, to follow "because"."""
+    return ", and ".join(clauses(obstacles)[:most])
 
 
 def _clause(group: Sequence[Obstacle]) -> str:
@@ -159,7 +164,7 @@ def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: b
 
 def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
     """Return the correction of a failure. It has a cleanup only if Pacemaker needs one."""
-    steps = correction(view, resource)
+    steps = correction(view, resource) if view.depth is Depth.SCHEDULER else ""  # it needs the logs
     is_recovering = not resource.is_serving and view.scheduler.will_run(resource.name)
     if is_recovering and not may_fail_again:
         manual = f"Pacemaker is about to recover {resource.name}, and needs no cleanup. {steps}"
@@ -211,6 +216,13 @@ def _remedies(
                 f"When the maintenance is finished, run `{_delete_meta(subject, obstacle.detail)}` on {state.asked}."
             )
             yield Remedy(f"manage {subject or 'the resources'} again", manual=manual)
+        case ObstacleKind.UNMANAGED:
+            show = command("crm_resource", "--query-xml", "--resource", resource.name)
+            manual = (
+                f"Run `{show}` on {state.asked}. When the maintenance is finished, remove `maintenance=true` or "
+                "`is-managed=false` from the resource, its group or clone, or rsc_defaults. It may be under a rule."
+            )
+            yield Remedy(f"manage {resource.name} again", manual=manual)
         case ObstacleKind.DISABLED:
             manual = f"If the resource should run, run `{_delete_meta(subject, 'target-role')}` on {state.asked}."
             yield Remedy(f"enable {subject or 'the resources'}", manual=manual)

@@ -9,12 +9,11 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.pacemaker.failures import failure_reason
-from corotui.diagnosis.doctor.pacemaker.obstacle_text import clauses, obstacle_evidence
-from corotui.diagnosis.doctor.pacemaker.obstacles import Obstacle, failure_obstacle
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
-from corotui.monitor.resource_findings import unfenced_finding
-from corotui.monitor.resources import fencing_awaits_quorum, is_fenced_while_online
+from corotui.monitor.pacemaker.failures import failure_reason
+from corotui.monitor.pacemaker.nodes import fencing_awaits_quorum, is_fenced_while_online
+from corotui.monitor.pacemaker.obstacle_text import clauses, describe, obstacle_evidence
+from corotui.monitor.pacemaker.obstacles import Obstacle, failure_obstacle
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.cib import FenceDevice
@@ -22,8 +21,10 @@ from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
 from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.pacemaker.values import resource_id
 
+DEVICE_DOWN = "fence-device-down"
 _MAX_REASON = 200  # characters
 _PYTHON_WARNING = regex(r":\d+: \w+Warning: ")
 """Most fence agents are Python programs, which print such lines on every run."""
@@ -178,17 +179,17 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
         if state.fence_devices and state.service_resources:
             yield _fencing_off(view)
         elif state.unfenced_data:
-            yield unfenced_finding(state)
+            yield _unfenced_finding(state)
         return
     for device in state.fence_devices:
         if PAUSED in view.cib.config(device.name).meta:
             continue  # its node is dead, so its failures are expected
-        if view.failures(device) and not device.is_off:
+        if (view.failures(device) and not device.is_off) or device in state.failed_devices:
             yield _failed_device(view, device)
         elif not (device.nodes or device.is_off) and any(view.cib.fail_counts.get(device.name, {}).values()):
             yield Finding(
                 Severity.WARNING,
-                "fence-device-down",
+                DEVICE_DOWN,
                 f"The fence device {device.name} is stopped because of its fail count.",
                 place=device.name,
                 why="Pacemaker no longer has a record of that failure.",
@@ -200,6 +201,8 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
     for node in state.nodes:
         if not node.is_remote and len(state.members) == 1:
             continue  # no peer could fence the node, or take over
+        if view.depth is Depth.STATUS and not state.fence_devices:
+            continue  # the cluster may use watchdog fencing
         if node.online and not node.unclean and (gap := describe_gap(view, view.coverage(node.name))):
             gaps.setdefault(gap, []).append(node.name)
     all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
@@ -209,7 +212,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             manual = "Remove those constraints or their cause. `crm_mon -1 -L` lists them."
         yield Finding(
             Severity.WARNING,
-            "fence-device-down" if all_disabled else "node-unfenceable",
+            DEVICE_DOWN if all_disabled else "node-unfenceable",
             f"{format_list(nodes, most=4)} cannot be fenced because {gap}.",
             why="If such a node fails, Pacemaker recovers none of its resources.",
             remedies=(Remedy("repair fencing", manual=manual),),
@@ -231,13 +234,13 @@ def _fencing_off(view: PacemakerView) -> Finding:
 
 def _failed_device(view: PacemakerView, device: Resource) -> Finding:
     obstacles = [failure_obstacle(view, device, failure) for failure in view.failures(device)]
-    reasons = ", and ".join(clauses(obstacles)[:2])
+    reasons = describe(obstacles, most=2)
     evidence: tuple[Evidence, ...] = obstacle_evidence(view, device, obstacles)
-    if device.nodes and not device.failed:
+    if obstacles and device.nodes and not device.failed:
         is_stale = all(failure.task == "monitor" for failure in view.failures(device))
         return Finding(
             Severity.INFO if is_stale else Severity.WARNING,
-            "resource-failed-once" if is_stale else "fence-device-down",
+            "resource-failed-once" if is_stale else DEVICE_DOWN,
             f"The fence device {device.name} is running on {format_list(device.nodes, most=3)}, but {reasons}.",
             place=device.name,
             evidence=evidence,
@@ -250,14 +253,30 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
         if is_lost and device.name in fence_coverage(view.cib, node.name, view.state).device_names:
             exposed.append(node.name)
     why = "Another way to fence the nodes remains."
+    if view.depth is Depth.STATUS:  # it does not show which nodes a device covers
+        why = "If a node that needs this device is lost, fencing may fail and its resources will not be recovered."
     if exposed:
         why = f"No working fence device covers {format_list(exposed, most=4)}. If one fails, its resources stay down."
+    what = f"The fence device {device.name} is not working because {reasons}."
+    if not obstacles:
+        where = f" on {format_list(device.nodes, most=3)}" if device.nodes else ""
+        what = f"The fence device {device.name} has failed{where}."
     return Finding(
         Severity.ERROR if exposed else Severity.WARNING,
-        "fence-device-down",
-        f"The fence device {device.name} is not working because {reasons}.",
+        DEVICE_DOWN,
+        what,
         place=device.name,
         why=why,
         evidence=evidence,
         remedies=(cleanup_remedy(view.state, device, may_fail_again=True),),
+    )
+
+
+def _unfenced_finding(state: Pacemaker) -> Finding:
+    return Finding(
+        Severity.WARNING,
+        "fencing-off",
+        f"Fencing is disabled, which endangers the data of {format_list(state.unfenced_data, most=3)}.",
+        why="Pacemaker assumes that a lost node is off. If the node is still running, two nodes write simultaneously.",
+        remedies=(Remedy("enable fencing", manual="Run `corotui fencing add`, or configure SBD."),),
     )

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_age, format_list
-from corotui.diagnosis.doctor.pacemaker.failures import blocking_unit, failure_verb, logged_messages, unit_problem
-from corotui.diagnosis.doctor.pacemaker.obstacles import (
+from corotui.monitor.pacemaker.failures import blocking_unit, failure_verb, logged_messages, unit_problem
+from corotui.monitor.pacemaker.obstacles import (
     Obstacle,
     ObstacleKind,
     attribute_source,
@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.pacemaker.obstacles import (
     promotion_obstacles,
     start_obstacles,
 )
-from corotui.diagnosis.doctor.pacemaker.view import SLOW_ACTION, PacemakerView
+from corotui.monitor.pacemaker.view import SLOW_ACTION, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
@@ -197,7 +197,7 @@ def _behind_pending(view: PacemakerView, resource: Resource, action: AgentAction
     failures = [failure for failure in view.failures(resource) if failure.task != PROBE]
     failed = [failure_obstacle(view, resource, failure) for failure in failures]
     counts = view.cib.fail_counts.get(resource.name, {})
-    is_repeating = sum(counts.values()) > 1 and any(view.now - failure.at < _REPEATING for failure in failures)
+    is_repeating = sum(counts.values()) > 1 and any(view.age(failure) < _REPEATING for failure in failures)
     waiting = action_obstacle(view, action)
     return [*failed, waiting] if is_repeating else [waiting, *failed]
 
@@ -239,7 +239,7 @@ def _missing_ticket(view: PacemakerView, resource: Resource) -> str:
 
 def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
     """Return the obstacle for an action that has not finished."""
-    age = view.now - action.at
+    age = view.age(action)
     if age < SLOW_ACTION:
         return Obstacle(ObstacleKind.ABOUT_TO_START, subject="promoted" if action.task == "promote" else "started")
     messages = []

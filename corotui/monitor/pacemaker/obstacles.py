@@ -8,8 +8,8 @@ from enum import IntEnum, auto
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.pacemaker.failures import failure_reason, failure_verb, logged_messages
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.failures import failure_reason, failure_verb, logged_messages
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.stack.pacemaker.agents import PING_AGENTS, connectivity_attribute
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
@@ -120,6 +120,8 @@ def promotion_obstacles(view: PacemakerView, resource: Resource, node: str) -> l
 
 def _promotion_score_problem(view: PacemakerView, resource: Resource, node: str, *, has_other_reason: bool) -> str:
     """Describe the score that keeps an instance from being promoted, or return "" if the score allows it."""
+    if view.depth is Depth.STATUS:
+        return ""
     is_on_host = view.config(resource).meta_value("container-attribute-target") == "host"
     hosts = [item.host_resource for item in view.state.nodes if item.name == node and is_on_host]
     places = [node, *(place for host in hosts for container in view.members(host) for place in container.nodes)]

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence
 from corotui.cluster.phrasing import excerpt, format_duration
-from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
-from corotui.diagnosis.incidents.suspects import references
+from corotui.monitor.pacemaker.host import RequiredUnit
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import Quote, resource_errors, since_last_replication
 from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
 
@@ -117,7 +117,7 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
     parts = [stated, *(text for text in logged[:1] if not stated or stated not in text)]
     reason = "; ".join(part.rstrip(". ") for part in parts if part)
-    if reason or failure.timed_out:
+    if reason or failure.timed_out or view.depth is Depth.STATUS:
         return excerpt(reason, _MAX_REASON)
     known = {int(code): meaning for code, meaning in _MEANINGS.items()}
     return known.get(failure.exit_code, f"the agent returned {failure.exit_code} and gave no reason")
@@ -165,7 +165,10 @@ def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence
                 yield Evidence(unit_problem(unit), failure.node, "systemctl show")
     for failure in failures[:3]:
         reason = f": {failure.reason}" if failure.reason else ""
-        yield Evidence(f"{resource.name} {failure.task} returned {failure.exit_code}{reason}", failure.node, "CIB")
+        if view.depth is not Depth.STATUS:
+            yield Evidence(f"{resource.name} {failure.task} returned {failure.exit_code}{reason}", failure.node, "CIB")
+        elif failure.reason != failure_reason(view, resource, failure):
+            yield Evidence(f"{failure.task} failed{reason}", failure.node, "crm_mon")
     parameters = " ".join(f"{name}={value}" for name, value in view.config(resource).parameters.items())
     if failures and parameters:
         yield Evidence(f"{resource.name} is {resource.agent} with {parameters}", source="CIB")

@@ -10,7 +10,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.diagnosis.doctor.pacemaker.failures import (
+from corotui.monitor.pacemaker.failures import (
     blocking_unit,
     failure_quotes,
     failure_reason,
@@ -18,8 +18,8 @@ from corotui.diagnosis.doctor.pacemaker.failures import (
     named_paths,
     stated_reason,
 )
-from corotui.diagnosis.doctor.pacemaker.model import RequiredUnit
-from corotui.diagnosis.doctor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.host import RequiredUnit
+from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.logs.failure_logs import Quote
 from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.pacemaker.resource import Resource

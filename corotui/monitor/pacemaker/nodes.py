@@ -1,4 +1,4 @@
-"""Findings for Pacemaker and its nodes. No I/O."""
+"""Checks for Pacemaker's daemons, its settings and its nodes."""
 
 from __future__ import annotations
 
@@ -21,33 +21,23 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.resource_findings import failure_evidence, failures_of, resource_findings, unfenced_finding
+from corotui.monitor.pacemaker.codes import (
+    RUNS_TWICE,
+    STOPPED,
+    UNCLEAN,
+)
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import command_remedy
 from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
-from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
+from corotui.stack.pacemaker.status import Failure, Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
 
-STOPPED = "pacemaker-stopped"
-"""Finding code for a node on which corosync is running but Pacemaker is not."""
-UNCLEAN = "node-unclean"
-RUNS_TWICE = "resource-twice"
 _MAX_SPLITS = 3
 STILL_RUNNING_RISK = "If a node that counts as dead is still running, both sides write to the same data."
 
 
-def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
-    """Return the cluster state with the Pacemaker state and its findings added."""
-    if state is None:
-        return ring
-    found = pacemaker_findings(state, ring)
-    highest = found[0].severity if found else Severity.OK  # the findings are sorted by severity
-    severity = Severity.OK if highest is Severity.INFO else highest
-    return replace(ring, pacemaker=state, pacemaker_severity=severity, findings=by_severity([*ring.findings, *found]))
-
-
-def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
-    """Return the findings for Pacemaker; empty until Pacemaker has elected a designated controller (DC)."""
+def general_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
+    """Return the findings for the daemons, the cluster's settings and the nodes; empty while a DC is being elected."""
     if state.standing is PacemakerStatus.STARTING:
         return ()
     if state.standing is PacemakerStatus.UNKNOWN:
@@ -60,12 +50,6 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
-    findings = [*general_findings(state, ring), *_fencing(state), *resource_findings(state)]
-    return by_severity([*findings, *split_findings(state, ring)])
-
-
-def general_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
-    """Return the findings for the cluster's settings and for the nodes, once Pacemaker has a DC."""
     return by_severity([*_unread_cib(state), *_cluster(state), *_nodes(state, ring)])
 
 
@@ -218,18 +202,6 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
         )
 
 
-def _fencing(state: Pacemaker) -> Iterator[Finding]:
-    if state.unfenced_data:
-        yield unfenced_finding(state)
-    elif len(state.members) == 2 and not state.fences:
-        yield Finding(
-            Severity.INFO,
-            "fencing-off",
-            "Fencing is disabled in this two-node cluster.",
-            why="If the nodes lose contact, both will run every resource and write to shared data.",
-        )
-
-
 def remembered_node(name: str, asked: str | None) -> Finding:
     """Return the finding for a node that the Pacemaker on the node `asked` lists, but corosync.conf does not."""
     return Finding(
@@ -361,3 +333,16 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
         evidence=failure_evidence([*attempts[:1], *connection_failures]),
         remedies=remedies,
     )
+
+
+def failure_evidence(failures: Sequence[Failure]) -> tuple[Evidence, ...]:
+    """Return the first failures as evidence."""
+    return tuple(
+        Evidence(f"{failure.task} failed: {failure.reason or 'no reason given'}", failure.node, "crm_mon")
+        for failure in failures[:3]
+    )
+
+
+def failures_of(state: Pacemaker, name: str) -> list[Failure]:
+    """Return the failed actions of a resource."""
+    return [failure for failure in state.failures if failure.resource == name]
