@@ -13,7 +13,7 @@ from functools import partial
 
 from corotui.cluster.events import Purpose
 from corotui.monitor.model import Ring, RunningOperation
-from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker.findings import PacemakerChecks
 from corotui.monitor.proxmox_ha import HaStatus
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query, query_pacemaker_and_cib
 from corotui.monitor.service_query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
@@ -42,6 +42,7 @@ class ServiceWatch:
         self._witness = ""  # the node that signaled last, and is therefore alive
         self._pacemaker: Pacemaker | None = None
         self._cib: CibCopy | None = None
+        self._checks: PacemakerChecks | None = None
         self._scheduler: SchedulerOutput | None = None
         self._is_scheduler_outdated = False
         self._ha: HaStatus | None = None
@@ -63,9 +64,11 @@ class ServiceWatch:
         self._ring = ring
         if before is None or (before.members, before.quorate) != (ring.members, ring.quorate):
             self._signaled.set()
-        cib = None if self._cib is None else self._cib.config
         operations = tuple(replace(item, since=since) for item, since in self._operations.items())
-        ring = with_pacemaker(ring, self._pacemaker, cib)
+        if self._pacemaker is not None:
+            if self._checks is None or self._checks.state is not self._pacemaker:
+                self._checks = PacemakerChecks(self._pacemaker, None if self._cib is None else self._cib.config)
+            ring = self._checks.added_to(ring)
         return replace(ring, scheduler=self._scheduler, ha=self._ha, operations=operations)
 
     async def run(self, first_node: str) -> None:

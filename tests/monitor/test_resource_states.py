@@ -13,7 +13,7 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.pacemaker.findings import pacemaker_findings
+from corotui.monitor.pacemaker.findings import PacemakerChecks
 from corotui.monitor.resource_events import ResourceTracker
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_xml import parse_cib
@@ -45,7 +45,7 @@ def load(request: pytest.FixtureRequest) -> Load:
 
 def findings(state: Pacemaker, cib_name: str = "") -> tuple[Finding, ...]:
     config = parse_cib(monitored(CIBS[cib_name])).config if cib_name else None
-    return pacemaker_findings(state, Ring(True, True, 3, NODES, ()), config)
+    return PacemakerChecks(state, config).findings(Ring(True, True, 3, NODES, ()))
 
 
 def events(*states: Pacemaker) -> list[RingEvent]:

@@ -17,7 +17,7 @@ from corotui.diagnosis.doctor.file_subjects import SOME_NODE, STOPPED_RESOURCES
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker.codes import INSTANCE_MISSING, STANDBY_UNFIT
-from corotui.monitor.pacemaker.findings import pacemaker_findings
+from corotui.monitor.pacemaker.findings import PacemakerChecks
 from corotui.monitor.pacemaker.nodes import failure_evidence, failures_of
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
@@ -50,7 +50,7 @@ def status_findings(status: SavedStatus) -> list[Finding]:
     if state.standing is PacemakerStatus.STARTING:
         return [_no_controller()]
     nodes = tuple(NodeView(node.name, False, 0.0, node_id=node.node_id or -1) for node in state.members)
-    checked = pacemaker_findings(state, Ring(False, state.quorate, len(nodes), (), nodes))
+    checked = PacemakerChecks(state).findings(Ring(False, state.quorate, len(nodes), (), nodes))
     findings = [_adapted(status, finding) for finding in checked if _is_shown(status, finding)]
     findings += (*_cluster(status), *_other_failures(state), *_attributes(status), *_rejected_standbys(status))
     findings += (*_fail_counts(status), *_notices(status))

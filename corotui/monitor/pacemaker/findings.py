@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
@@ -38,33 +40,49 @@ _HAVE_OWN_FINDING = (
 """The obstacles whose remedy is part of a finding about the cluster or a node."""
 
 
+@dataclass(frozen=True)  # no slots: cached properties
+class PacemakerChecks:
+    """What the checks find in one state of Pacemaker, without the scheduler and the logs."""
+
+    state: Pacemaker
+    cib: Cib | None = None
+
+    def added_to(self, ring: Ring) -> Ring:
+        """Return the cluster state with Pacemaker's state, its CIB and the findings."""
+        found = self.findings(ring)
+        highest = found[0].severity if found else Severity.OK
+        severity = Severity.OK if highest is Severity.INFO else highest
+        findings = by_severity([*ring.findings, *found])
+        return replace(ring, pacemaker=self.state, cib=self.cib, pacemaker_severity=severity, findings=findings)
+
+    def findings(self, ring: Ring) -> tuple[Finding, ...]:
+        """Return the findings, most severe first."""
+        general = general_findings(self.state, ring)
+        if self.state.standing is not PacemakerStatus.KNOWN:
+            return general
+        explained = [with_reason(self._view, finding) for finding in general]
+        return by_severity([*explained, *self._about_resources, *split_findings(self.state, ring)])
+
+    @cached_property
+    def _view(self) -> PacemakerView:
+        return brief_view(self.state, self.cib)
+
+    @cached_property
+    def _about_resources(self) -> list[Finding]:
+        """The monitor adds one state of Pacemaker to many samples of corosync, on which these do not depend."""
+        view = self._view
+        outages = [finding for outage in find_outages(view) for finding in _outage_findings(view, outage)]
+        findings = list(by_severity(outages)[:MAX_LISTED])
+        findings += map(_as_risk, protection_findings(view, has_outage=bool(outages))[:MAX_LISTED])
+        findings += list(instance_findings(view, findings))[:MAX_LISTED]
+        findings += _without_successor(self.state, findings)
+        findings += _other_failures(self.state, findings)
+        return [*findings, *_notes(view, findings)]
+
+
 def with_pacemaker(ring: Ring, state: Pacemaker | None, cib: Cib | None = None) -> Ring:
-    """Return the cluster state with Pacemaker's state, its CIB and its findings added."""
-    if state is None:
-        return ring
-    found = pacemaker_findings(state, ring, cib)
-    highest = found[0].severity if found else Severity.OK  # the findings are sorted by severity
-    severity = Severity.OK if highest is Severity.INFO else highest
-    findings = by_severity([*ring.findings, *found])
-    return replace(ring, pacemaker=state, cib=cib, pacemaker_severity=severity, findings=findings)
-
-
-def pacemaker_findings(state: Pacemaker, ring: Ring, cib: Cib | None = None) -> tuple[Finding, ...]:
-    """Return what the checks find without the scheduler and the logs, most severe first."""
-    general = general_findings(state, ring)
-    if state.standing is not PacemakerStatus.KNOWN:
-        return general
-    view = brief_view(state, cib)
-    findings = [with_reason(view, finding) for finding in general]
-    outages: list[Finding] = []
-    for outage in find_outages(view):
-        if not is_loss_of_node(view, outage, findings):
-            outages += _outage_findings(view, outage)
-    findings += outages[:MAX_LISTED]
-    findings += map(_as_risk, protection_findings(view, has_outage=bool(outages))[:MAX_LISTED])
-    findings += list(instance_findings(view, findings))[:MAX_LISTED]
-    findings += _without_successor(state, findings)
-    return by_severity([*findings, *_notes(state, findings), *split_findings(state, ring)])
+    """Return the cluster state with Pacemaker's, if there is one."""
+    return ring if state is None else PacemakerChecks(state, cib).added_to(ring)
 
 
 def with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str] = ()) -> Finding:
@@ -88,11 +106,11 @@ def with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str] 
     return finding
 
 
-def is_loss_of_node(view: PacemakerView, outage: ServiceOutage, general: Sequence[Finding]) -> bool:
+def is_loss_of_node(view: PacemakerView, outage: ServiceOutage) -> bool:
     """True if the finding about an unclean node already reports the outage."""
     root = outage.explanation.root
     obstacles = outage.explanation.obstacles
-    if any(item.code == UNCLEAN and item.node == root.name for item in general):
+    if any(node.unclean and node.name == root.name for node in view.state.nodes):
         return True  # the failed connection to a remote node is the loss of that node
     if view.depth is Depth.STATUS or len(obstacles) > 1:
         return False
@@ -116,6 +134,7 @@ def _outage_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Fin
         if code := _state_code(view, resource):
             down.setdefault(code, []).append(resource)
     root = outage.explanation.root
+    has_own_remedy = outage.kind not in _HAVE_OWN_FINDING and not is_loss_of_node(view, outage)
     for code, resources in down.items():
         if root not in resources and len(down) > 1:
             finding = _effect_finding(resources, root)
@@ -123,12 +142,14 @@ def _outage_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Fin
             finding = _state_finding(view, outage)
         else:
             finding = outage_finding(view, outage)
-        remedies = () if outage.kind in _HAVE_OWN_FINDING else finding.remedies
+        remedies = finding.remedies if has_own_remedy else ()
         yield replace(finding, code=code, severity=_outage_severity(view.state, resources), remedies=remedies)
 
 
 def _state_code(view: PacemakerView, resource: Resource) -> str:
     """Return the code for a resource that is down; empty if that is intended, or while an action is running."""
+    if any(node.unclean and node.name == resource.name for node in view.state.nodes):
+        return ""  # the connection to a lost remote node
     is_missing = resource.is_missing and not view.state.stops_all
     if resource.failed or resource.blocked or (is_missing and failures_of(view.state, resource.name)):
         return FAILED
@@ -199,7 +220,25 @@ def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Findi
     return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why)]
 
 
-def _notes(state: Pacemaker, found: Sequence[Finding]) -> Iterator[Finding]:
+def _other_failures(state: Pacemaker, found: Sequence[Finding]) -> list[Finding]:
+    """A resource that has failed keeps its released code, even if its node is fenced or if it runs twice."""
+    lost = {node.name for node in state.nodes if node.unclean}
+    failed = [item for item in state.needed_resources if item.failed_on and item.name not in lost]
+    if not failed or any(finding.code == FAILED for finding in found):
+        return []
+    what = f"{failed[0].name} has failed on {format_list(failed[0].failed_on, most=4)}."
+    return [Finding(Severity.WARNING, FAILED, what, place=failed[0].name)]
+
+
+def _notes(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
+    state = view.state
+    reported = {finding.place for finding in found}
+    failed = [item for item in state.needed_resources if view.failures(item) and not (item.nodes or item.is_wanted)]
+    for resource in [item for item in failed if item.name not in reported][:MAX_LISTED]:
+        nodes = sorted({failure.node for failure in view.failures(resource)})
+        what = f"{resource.name} failed on {format_list(nodes, most=4)} earlier."
+        remedy = failure_remedy(view, resource, may_fail_again=False)
+        yield Finding(Severity.INFO, "resource-failed-once", what, place=resource.name, remedies=(remedy,))
     if len(state.members) == 2 and not state.fences and not any(item.code == "fencing-off" for item in found):
         yield Finding(
             Severity.INFO,

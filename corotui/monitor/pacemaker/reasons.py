@@ -16,7 +16,7 @@ from corotui.monitor.pacemaker.obstacles import (
     promotion_obstacles,
     start_obstacles,
 )
-from corotui.monitor.pacemaker.view import SLOW_ACTION, PacemakerView
+from corotui.monitor.pacemaker.view import SLOW_ACTION, Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
@@ -317,5 +317,5 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
         others = [node.name for node in view.candidates(resource) if node.name not in explained]
         if not set(others).intersection(scheduler.allowed_nodes.get(resource.name, ())):
             return Explanation(resource, (*known, *(Obstacle(ObstacleKind.EXCLUDED, node) for node in others)))
-    detail = "`crm_simulate` failed" if scheduler.allowed_nodes is None else ""
+    detail = "`crm_simulate` failed" if scheduler.allowed_nodes is None and view.depth is Depth.SCHEDULER else ""
     return Explanation(resource, (Obstacle(ObstacleKind.UNKNOWN, detail=detail),))

@@ -30,7 +30,7 @@ from corotui.monitor.pacemaker.outages import code_of, is_active_twice
 from corotui.monitor.pacemaker.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker.reasons import explain, unmanaged_obstacle
 from corotui.monitor.pacemaker.unwatched import is_unwatched
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import is_container
 from corotui.stack.pacemaker.values import INFINITY, PROBE
@@ -87,6 +87,8 @@ def _missing_parts(view: PacemakerView) -> Iterator[Finding]:
         obstacles = explanation.obstacles
         if obstacles[0].kind in (ObstacleKind.ABOUT_TO_START, ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
             continue
+        if obstacles[0].kind is ObstacleKind.UNKNOWN and view.depth is not Depth.SCHEDULER:
+            continue  # `instance_findings` reports the missing instance
         root = explanation.root
         reasons = describe(obstacles)
         containers = list(filter(is_container, service.implicit))

@@ -33,7 +33,7 @@ from corotui.monitor.health import cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.pacemaker.codes import UNCLEAN
-from corotui.monitor.pacemaker.findings import pacemaker_findings, with_pacemaker
+from corotui.monitor.pacemaker.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import pause_command
@@ -437,7 +437,9 @@ def test_forced_quorum_on_proxmox_is_one_that_corosync_accepts(view: dict, line:
 
 def test_status_refers_to_the_doctor_instead_of_printing_a_confirmation() -> None:
     state = parse_status((FIXTURES / "pacemaker/fencing-fails-3.0.xml").read_text(), 0.0)
-    (unclean,) = [item for item in pacemaker_findings(state, merge_views([], ExpectedRing(()))) if item.code == UNCLEAN]
+    (unclean,) = [
+        item for item in PacemakerChecks(state).findings(merge_views([], ExpectedRing(()))) if item.code == UNCLEAN
+    ]
     assert DANGEROUS_COMMANDS.search(str(unclean))
     assert not DANGEROUS_COMMANDS.search(str(referring_to_doctor(unclean)))
 

@@ -13,7 +13,7 @@ from corotui.cluster.finding import Severity
 from corotui.engine.approve.approval import required_flags
 from corotui.monitor.health import HealthKind, pacemaker_problems
 from corotui.monitor.model import Ring
-from corotui.monitor.pacemaker.findings import pacemaker_findings
+from corotui.monitor.pacemaker.findings import PacemakerChecks
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.pacemaker.services import ServiceState
 from tests.support.action_plans import plan_of
@@ -72,7 +72,9 @@ async def test_command_of_the_doctor_brings_the_address_to_the_primary(tools, ad
     cluster = await tools.load(text)
     assert HealthKind.SERVICE_DOWN in {problem.kind for problem in pacemaker_problems(cluster.state)}
     finding = (await tools.diagnose(text))[0]
-    assert pacemaker_findings(cluster.state, Ring(True, True, 3, (), ()), cluster.cib.config)[0].what == finding.what
+    assert (
+        PacemakerChecks(cluster.state, cluster.cib.config).findings(Ring(True, True, 3, (), ()))[0].what == finding.what
+    )
     assert (finding.severity, finding.code, finding.place) == (Severity.ERROR, "resource-misplaced", "vip")
 
     (service,) = (await tools.load(after_advice(tools, text, finding.remedies[0].manual))).state.services

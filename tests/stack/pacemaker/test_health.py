@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from xml.etree import ElementTree as ET
+
 import pytest
 
 from corotui.cli.commands.status import CheckState, check_line, check_state
@@ -27,6 +29,14 @@ from tests.support.cibs import (
 pytestmark = pytest.mark.root
 
 RESOURCES = promotable() + primitive("vip", "ocf:heartbeat:IPaddr2") + primitive("web")
+LEFTOVER = '<rsc_location id="cli-ban-web-on-{0}" rsc="web" node="{0}" score="-INFINITY"/>'
+
+
+def with_stopped_device(text: str) -> str:
+    root = ET.fromstring(text)
+    meta = ET.SubElement(root.find(".//primitive[@class='stonith']"), "meta_attributes", id="off")
+    ET.SubElement(meta, "nvpair", id="off-role", name="target-role", value="Stopped")
+    return ET.tostring(root, encoding="unicode")
 
 
 def database(tools: Tools, standby_score: int = 1000, constraints: str = "") -> str:
@@ -52,6 +62,21 @@ async def test_check_warns_if_no_standby_could_take_over(tools: Tools, score: in
 async def test_one_stopped_service_makes_the_cluster_unhealthy(tools: Tools) -> None:
     ring = await status(tools, database(tools, constraints=ban("web", *NODES)))
     assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+
+
+@pytest.mark.parametrize("fault", ["banned", "failed", "unfenceable", "no failover"])
+async def test_status_names_the_same_cause_as_the_doctor(tools: Tools, fault: str) -> None:
+    text = database(tools, constraints=ban("web", *NODES) if fault == "banned" else "")
+    (own,) = (await status(tools, database(tools))).pacemaker.service_resources[-1].nodes
+    if fault == "failed":
+        text = with_result(text, "web", own, "monitor", 7)
+    elif fault == "unfenceable":
+        text = with_stopped_device(text)
+    elif fault == "no failover":
+        others = [node for node in NODES if node != own]
+        text = database(tools, constraints="".join(LEFTOVER.format(node) for node in others))
+    first, *_ = await tools.diagnose(text)
+    assert first.what in [finding.what for finding in (await status(tools, text)).findings]
 
 
 @pytest.mark.parametrize(("code", "maintenance"), [(9, "false"), (9, "true"), (7, "true")])

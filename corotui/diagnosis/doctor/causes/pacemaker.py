@@ -15,7 +15,7 @@ from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.pacemaker.codes import STOPPED, UNCLEAN
-from corotui.monitor.pacemaker.findings import is_loss_of_node, pacemaker_findings, protection_findings, with_reason
+from corotui.monitor.pacemaker.findings import PacemakerChecks, is_loss_of_node, protection_findings, with_reason
 from corotui.monitor.pacemaker.instances import instance_findings
 from corotui.monitor.pacemaker.nodes import general_findings, split_findings
 from corotui.monitor.pacemaker.obstacles import ObstacleKind, standby_failure
@@ -43,7 +43,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
         return
     view = pacemaker_view(context) if state.standing is PacemakerStatus.KNOWN else None
     # Without the CIB, the doctor knows no more about the resources than `status` does.
-    status = pacemaker_findings(state, context.ring) if view is None else general_findings(state, context.ring)
+    status = PacemakerChecks(state).findings(context.ring) if view is None else general_findings(state, context.ring)
     daemons = list(daemon_findings(context, state, [finding for finding in status if finding.code == STOPPED]))
     others = [
         finding
@@ -102,7 +102,7 @@ def explained(
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
         if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
             continue
-        if is_loss_of_node(view, outage, findings):
+        if is_loss_of_node(view, outage):
             continue
         finding = outage_finding(view, outage)
         if outage.kind is ObstacleKind.OFFLINE and any(_is_daemon_fault(item, nodes) for item in findings):
