@@ -24,7 +24,7 @@ from corotui.monitor.pacemaker.nodes import failures_of, general_findings, split
 from corotui.monitor.pacemaker.obstacle_text import clauses, describe, failure_remedy, obstacle_evidence
 from corotui.monitor.pacemaker.obstacles import ObstacleKind, failure_obstacle, standby_failure
 from corotui.monitor.pacemaker.outages import ServiceOutage, condition_of, find_outages, outage_finding
-from corotui.monitor.pacemaker.reasons import lacks_fence_device
+from corotui.monitor.pacemaker.reasons import explain, lacks_fence_device
 from corotui.monitor.pacemaker.running import running_findings
 from corotui.monitor.pacemaker.view import Depth, PacemakerView, brief_view
 from corotui.stack.pacemaker.cib import Cib
@@ -33,6 +33,7 @@ from corotui.stack.pacemaker.replica import Rating
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
+_VAGUE = (ObstacleKind.UNKNOWN, ObstacleKind.ABOUT_TO_START)
 _HAVE_OWN_FINDING = (
     *(ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE, ObstacleKind.STOP_ALL),
     *(ObstacleKind.MAINTENANCE, ObstacleKind.STANDBY, ObstacleKind.NODE_MAINTENANCE),
@@ -136,8 +137,8 @@ def _outage_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Fin
     root = outage.explanation.root
     has_own_remedy = outage.kind not in _HAVE_OWN_FINDING and not is_loss_of_node(view, outage)
     for code, resources in down.items():
-        if root not in resources and len(down) > 1:
-            finding = _effect_finding(resources, root)
+        if root not in resources and (len(down) > 1 or outage.kind in _VAGUE):
+            finding = _effect_finding(view, resources)
         elif outage.kind is ObstacleKind.UNKNOWN:
             finding = _state_finding(view, outage)
         else:
@@ -159,9 +160,12 @@ def _state_code(view: PacemakerView, resource: Resource) -> str:
     return RESOURCE_STOPPED if is_missing or has_too_few else ""
 
 
-def _effect_finding(resources: Sequence[Resource], root: Resource) -> Finding:
+def _effect_finding(view: PacemakerView, resources: Sequence[Resource]) -> Finding:
+    """Return the finding for resources that need another resource, or that share its obstacle."""
     names = [resource.name for resource in resources]
-    what = f"{format_list(names, most=6)} {'is' if len(names) == 1 else 'are'} down because of {root.name}."
+    explanation = explain(view, resources[0])
+    reason = f"of {explanation.root.name}" if explanation.path else describe(explanation.obstacles)
+    what = f"{format_list(names, most=6)} {'is' if len(names) == 1 else 'are'} down because {reason}."
     return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0])
 
 

@@ -36,7 +36,7 @@ _CLAUSES = {
     ObstacleKind.LEFTOVER_BAN: "a move or ban command left {subject} banned from {nodes} ({constraints})",
     ObstacleKind.HEALTH: "the node health attribute {subject} is {detail} on {nodes}",
     ObstacleKind.CAPACITY: "its utilization {subject}={detail} exceeds the free capacity of {nodes}",
-    ObstacleKind.NO_PROMOTION_SCORE: "on {nodes}, its agent has set {detail}",
+    ObstacleKind.NO_PROMOTION_SCORE: "its agent on {nodes} has set {detail}",
     ObstacleKind.REPLICATION: "on {nodes}, {detail}",
     ObstacleKind.APART: "the colocation {detail} keeps it away from {subject} on {nodes}",
     ObstacleKind.STANDBY: "{nodes} {are} in standby",

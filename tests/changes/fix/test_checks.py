@@ -32,7 +32,7 @@ DISCONNECTED = replace(WITHHELD, status=QdeviceStatus(state="Connect failed"))
 VOTING = replace(WITHHELD, status=QdeviceStatus(state="Connected", casts_vote=True))
 WITH_COMMANDS = {
     "diagnosis/doctor/causes/dead_nodes.py": "the fix itself",
-    "monitor/resources.py": "printed with its risks for saved files and remote nodes",
+    "monitor/pacemaker/nodes.py": "printed with its risks for saved files and remote nodes",
     "monitor/forced_quorum.py": "the commands of that fix, and of the advice for Proxmox VE, which has its risks",
     "engine/cycle/remote_nodes.py": "how to test the fencing of a healthy remote node",
     "console/help_topics.py": "what a failover test runs",
