@@ -211,6 +211,12 @@ def test_second_primary_that_a_probe_reports_is_no_promotion(load: Load, failed_
     assert events(before, returned, before) == []
 
 
+@pytest.mark.parametrize(("failed_on", "is_twice"), [((), True), (("node2",), False)])
+def test_second_primary_is_reported_unless_it_has_failed(load: Load, failed_on: tuple, is_twice: bool) -> None:
+    state = changed(load("primary"), promoted=("node1", "node2"), failed_on=failed_on, failed=bool(failed_on))
+    assert ("resource-twice" in [finding.code for finding in findings(state, "primary")]) == is_twice
+
+
 @pytest.mark.parametrize("failed_on", [(), ("node2",)])
 def test_second_instance_that_a_probe_reports_is_no_move(load: Load, failed_on: tuple[str, ...]) -> None:
     before = load("running")

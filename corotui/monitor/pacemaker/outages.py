@@ -27,7 +27,7 @@ from corotui.monitor.pacemaker.obstacles import (
     failure_obstacle,
 )
 from corotui.monitor.pacemaker.reasons import Explanation, explain, explain_after_cleanup
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import is_connection
@@ -248,5 +248,7 @@ def is_active_twice(view: PacemakerView, resource: Resource) -> bool:
     """True if more instances are running or promoted than the configuration allows."""
     # crm_mon keeps the last role of an instance in a failed guest until the guest is fenced.
     lost = {node.name for node in view.state.nodes if node.host_resource and not node.online}
+    if view.depth is not Depth.SCHEDULER:  # `status` must not page for a crashed primary that has just been probed
+        lost.update(resource.failed_on)
     is_promoted_twice = len(set(resource.promoted) - lost) > max(view.config(resource).promoted_max, 1)
     return resource.is_active_twice or (resource.name in view.cib.resources and is_promoted_twice)
