@@ -306,6 +306,13 @@ async def test_other_host_with_the_address_of_a_node_is_reported_as_duplicate_ad
     assert "52:54:00:aa:bb:cc" in found.evidence[0].text
 
 
+async def test_copy_of_a_node_that_has_joined_in_its_place_is_found_by_its_mac_address(nodes: Nodes) -> None:
+    nodes["node3"].alone()
+    nodes["node1"].routes = "10.77.3.3 dev eth0 lladdr 52:54:00:aa:bb:cc REACHABLE"
+    [found] = await findings(nodes)
+    assert (found.code, found.node) == ("address-twice", "node3")
+
+
 async def test_duplicate_mac_address_is_reported_before_the_unreachable_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")

@@ -286,7 +286,7 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
     owners = {interface.mac: node.name for node in nodes.values() for interface in node.facts.interfaces}
     found: dict[tuple[str, str], list[Evidence]] = {}
     for node in nodes.values():
-        for _, name, ip in unreachable_peers(context, node):
+        for _, name, ip in (*unreachable_peers(context, node), *_one_sided_peers(context, node)):
             if str(ip) in node.network.static_neighbors:
                 continue  # no host has answered with this MAC address
             mac = node.neighbours.get(str(ip), "")
@@ -313,7 +313,10 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
             manual = "Change the MAC address of one node, for example in its virtual machine definition."
         else:
             what = f"A host outside the cluster is using the IP address of {name}."
-            manual = "Locate the host by its MAC address in the switch's tables, and give it a different IP address."
+            manual = (
+                "Locate the host by its MAC address in the switch's tables. If it is a copy of the node, such as a "
+                "cloned virtual machine, shut it down. Otherwise give it a different IP address."
+            )
         yield Finding(
             Severity.ERROR if owner or context.is_outside_ring(name) else Severity.WARNING,
             "mac-twice" if owner else "address-twice",
@@ -324,6 +327,17 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
             remedies=(Remedy(f"resolve the address conflict with {name}", manual=manual),),
             breaks=(Subject(Part.AGREEMENT), Subject(Part.DELIVERY)),
         )
+
+
+def _one_sided_peers(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[int, str, IpAddress]]:
+    """Yield the peers to which a node has a link that they lack themselves. A copy of a peer may be answering."""
+    for link in node.view.links:
+        peer = context.node(link.peer)
+        ip = context.expected_address(link.peer, link.link)
+        if not link.connected or peer is None or ip is None:
+            continue
+        if any((number, name) == (link.link, node.name) for number, name, _ in unreachable_peers(context, peer)):
+            yield link.link, link.peer, ip
 
 
 def _is_unique_neighbor(node: NodeEvidence, mac: str) -> bool:

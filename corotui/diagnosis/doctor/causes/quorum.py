@@ -141,11 +141,18 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         return
     if view.members and context.has_error:
         return  # the tools work, and the known error is changing the membership
+    why = "A tool on the node is broken or was replaced, or the membership is changing."
+    remedies: tuple[Remedy, ...] = ()
+    if view.members:
+        why = "The membership is changing, or a copy of the node, such as a cloned virtual machine, has its place."
+        manual = "If this stays, look for a second machine with the node's address, and shut that one down."
+        remedies = (Remedy(f"look for a copy of {node.name}", privileged=False, manual=manual),)
     yield Finding(
         Severity.ERROR,
         OUTPUT_UNUSABLE,
         f"The other nodes list {node.name} as a member, but its own corosync tools do not confirm this.",
-        why="A tool on the node is broken or was replaced, or the membership is changing.",
+        why=why,
+        remedies=remedies,
         evidence=(
             Evidence(_describe_own_view(node), node.name, _TOOL),
             Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
