@@ -125,7 +125,7 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
     ),
     "blocked writes": (
         [[text(scrapes.with_replica(ReplicaState.IN_SYNC, blocks_writes=True))] * 2 + [OK]],
-        {0: [], 1: ["ClusterWritesBlocked cluster=db"], 2: []},
+        {0: [], 1: ["ClusterServiceDown cluster=db service=db state=down", "ClusterWritesBlocked cluster=db"], 2: []},
     ),
     "failing probe": (
         [

@@ -56,7 +56,7 @@ from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.pacemaker.values import INFINITY
-from tests.support import console_states, overviews, reviews
+from tests.support import console_states, overviews, reviews, scrapes
 from tests.support.overviews import DB, NODES, POWER, VIP, scores
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
 from tests.support.stability import failed_link, paused, with_past
@@ -285,3 +285,11 @@ def test_last_line_of_a_change_has_the_health_of_the_services(
 def test_counted_link_failures_name_what_they_have_in_common(second: tuple[str, int], place: str) -> None:
     failures = (failed_link("node3", 1, 8000.0, 5.0), failed_link(*second, 8100.0, 5.0))
     assert place in describe_counts(with_past(reviews.cluster().ring, 9000.0, *failures).stability)
+
+
+@pytest.mark.parametrize(("blocks_writes", "state"), [(False, "up"), (True, "down")])
+def test_service_whose_writes_hang_is_down_in_every_view(blocks_writes: bool, state: str) -> None:
+    ring = replicating(ReplicaState.IN_SYNC, blocks_writes=blocks_writes)
+    assert ring_document(ring)["pacemaker"]["services"][0]["state"] == state
+    assert make_overview(ring).rows[0].state == state
+    assert f'service="pgsql",state="{state}"}} 1.0' in scrapes.text(ring)

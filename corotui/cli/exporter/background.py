@@ -61,7 +61,7 @@ def _review_inputs(ring: Ring) -> object:
     """Return the parts of the cluster state whose change outdates a review."""
     nodes = [(view.name, view.reachable, view.total_votes) for view in ring.nodes]
     links = [(link.link, link.connected) for link in ring.links]
-    services = [(service.name, service.state, service.main.nodes, service.main.promoted) for service in ring.services]
+    services = [(item.name, item.state_for_clients, item.main.nodes, item.main.promoted) for item in ring.services]
     epochs = ring.cib.version[:2] if ring.cib else ()
     return ring.members, nodes, links, services, epochs
 

@@ -303,7 +303,7 @@ def _service_samples(state: Pacemaker) -> Iterator[Sample]:
     for resource in state.service_resources:
         yield from _replica_samples(resource)
     for service in state.services:
-        yield from _state_samples("pacemaker_service_state", service.name, service.state)
+        yield from _state_samples("pacemaker_service_state", service.name, service.state_for_clients)
         if not service.is_working:
             continue
         main = service.main

@@ -233,7 +233,7 @@ class _Grid:
             return ServiceState.UNKNOWN
         if service.is_working and any(map(self._is_cut_off, service.resources)):
             return ServiceState.UNKNOWN
-        return service.state
+        return service.state_for_clients
 
     def _is_cut_off(self, resource: Resource) -> bool:
         """True if corosync has lost the nodes that provide the resource, and Pacemaker has not noticed yet."""

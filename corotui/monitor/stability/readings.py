@@ -61,7 +61,7 @@ class ReadingLog:
         states = {}
         for service in ring.services:
             nodes = service.main.promoted if service.main.needs_promotion else service.main.nodes
-            states[service.name] = (service.state.value, nodes[0] if len(nodes) == 1 else "")
+            states[service.name] = (service.state_for_clients.value, nodes[0] if len(nodes) == 1 else "")
         missing = "" if state is not None and state.resources else ServiceState.UNKNOWN.value
         states |= {name: (missing, "") for name, known in self._states.items() if name not in states and known[0]}
         changes = [ServiceTransition(now, name, *new) for name, new in states.items() if self._states.get(name) != new]

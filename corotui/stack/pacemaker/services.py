@@ -42,8 +42,15 @@ class PacemakerService:
     """The containers, addresses and connections that Pacemaker creates for a bundle or a guest node."""
 
     @property
+    def state_for_clients(self) -> ServiceState:
+        """The state that all views show. Plans use `state`, because a primary whose writes hang is still placed."""
+        if self.is_working and any(resource.blocks_writes for resource in self.resources):
+            return ServiceState.DOWN
+        return self.state
+
+    @property
     def is_working(self) -> bool:
-        """True if clients can use the service."""
+        """True if Pacemaker provides the service."""
         return self.state in (ServiceState.UP, ServiceState.DEGRADED)
 
     @property
@@ -70,7 +77,7 @@ class PacemakerService:
         """Return the service as a JSON object."""
         return {
             "name": self.name,
-            "state": self.state.value,
+            "state": self.state_for_clients.value,
             "nodes": list(self.main.working),
             "promoted": list(self.main.promoted),
             "resources": [resource.name for resource in (*self.resources, *self.implicit)],
