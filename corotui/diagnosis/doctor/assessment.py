@@ -133,7 +133,7 @@ def _with_subjects(finding: Finding) -> Finding:
     if finding.about:
         return finding
     part = part_of(finding.code)
-    if part is Part.SERVICE:
+    if part in (Part.SERVICE, Part.REDUNDANCY):
         return replace(finding, about=subjects_on([finding.place], part))
     nodes = () if part in _CLUSTER_WIDE else sorted(affected_nodes(finding))
     return replace(finding, about=subjects_on(nodes or ("",), part))

@@ -44,6 +44,7 @@ _CLAUSES = {
     ObstacleKind.EXCLUDED: "Pacemaker excludes {nodes} for a reason that corotui could not determine",
     ObstacleKind.NODE_MAINTENANCE: "{nodes} {are} in maintenance mode",
     ObstacleKind.OFFLINE: "{nodes} {are} offline",
+    ObstacleKind.HOLD: "{subject} is kept off {nodes} for a repair",
     ObstacleKind.TIME_RULE: "the rule of {subject} ({detail}) does not allow it on {nodes} at this time",
     ObstacleKind.CONSTRAINT: "{subject} is banned from {nodes} by {constraints}",
     ObstacleKind.SHUTDOWN_LOCK: "shutdown-lock reserves it for {nodes}, which was shut down",
@@ -223,6 +224,9 @@ def _remedies(
                 "`is-managed=false` from the resource, its group or clone, or rsc_defaults. It may be under a rule."
             )
             yield Remedy(f"manage {resource.name} again", manual=manual)
+        case ObstacleKind.HOLD:
+            manual = "Do not remove the constraint by hand. `corotui doctor` shows the repair, and then ends the hold."
+            yield Remedy(f"repair {subject} on {obstacle.node}", manual=manual)
         case ObstacleKind.DISABLED:
             manual = f"If the resource should run, run `{_delete_meta(subject, 'target-role')}` on {state.asked}."
             yield Remedy(f"enable {subject or 'the resources'}", manual=manual)

@@ -15,7 +15,7 @@ from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode, Location
 from corotui.stack.pacemaker.status import Ban, PacemakerNode
-from corotui.stack.pacemaker.values import INFINITY, PROBE, format_score, is_true, parse_score
+from corotui.stack.pacemaker.values import HOLD_PREFIX, INFINITY, PROBE, format_score, is_true, parse_score
 
 _HARD_ERRORS = (ExitCode.INVALID_PARAMETER, ExitCode.UNIMPLEMENTED, ExitCode.NO_PERMISSION, ExitCode.NOT_INSTALLED)
 """The exit codes after which Pacemaker does not try a node again, whatever the fail count."""
@@ -46,6 +46,7 @@ class ObstacleKind(IntEnum):
     SHUTTING_DOWN = auto()
     NODE_MAINTENANCE = auto()
     OFFLINE = auto()
+    HOLD = auto()
     TIME_RULE = auto()
     CONSTRAINT = auto()
     SHUTDOWN_LOCK = auto()
@@ -62,7 +63,13 @@ class ObstacleKind(IntEnum):
     UNKNOWN = auto()
 
 
-DELIBERATE = (ObstacleKind.TIME_RULE, ObstacleKind.CONSTRAINT, ObstacleKind.NOT_ALLOWED, ObstacleKind.NOT_DISCOVERED)
+DELIBERATE = (
+    ObstacleKind.HOLD,
+    ObstacleKind.TIME_RULE,
+    ObstacleKind.CONSTRAINT,
+    ObstacleKind.NOT_ALLOWED,
+    ObstacleKind.NOT_DISCOVERED,
+)
 """The kinds that exclude a node on purpose."""
 
 
@@ -191,6 +198,8 @@ def _bans(view: PacemakerView, resource: Resource, node: str, *, promoted: bool)
 def _ban(view: PacemakerView, ban: Ban) -> Obstacle:
     matches = (item for item in view.cib.locations if ban.name == item.name or ban.name in item.rule_ids)
     location = next(matches, Location(ban.name, ban.resource))
+    if location.name.startswith(HOLD_PREFIX):
+        return Obstacle(ObstacleKind.HOLD, ban.node, ban.resource, constraint=location)
     if location.is_from_command:
         return Obstacle(ObstacleKind.LEFTOVER_BAN, ban.node, ban.resource, constraint=location)
     if location.attributes:

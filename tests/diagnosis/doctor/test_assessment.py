@@ -208,3 +208,10 @@ def test_past_loss_of_a_node_does_not_hide_that_its_link_is_down_now() -> None:
     lost = warning("lost-lately", "a", breaks=(Subject(Part.RESTARTS, "a"),))
     assert outline(lost, warning("restarts", "a")) == [("lost-lately", "past")]
     assert outline(lost, warning("link-down", "a")) == [("link-down", "problem"), ("lost-lately", "past")]
+
+
+@pytest.mark.parametrize(("place", "count"), [("db", 1), ("web", 2)])
+def test_hold_explains_only_the_lost_redundancy_of_its_own_resource(place: str, count: int) -> None:
+    hold = Finding(Severity.WARNING, "repair-hold", "", "node2", breaks=(Subject(Part.REDUNDANCY, "db"),))
+    exposed = Finding(Severity.WARNING, "resource-no-failover", "", place=place)
+    assert len(assess_findings([hold, exposed])) == count

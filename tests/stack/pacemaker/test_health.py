@@ -11,7 +11,10 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import PacemakerChange, Severity
 from corotui.monitor.health import HealthKind, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.pacemaker.failover import alternatives
 from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker.obstacles import ObstacleKind
+from corotui.monitor.pacemaker.view import brief_view
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,
@@ -29,6 +32,7 @@ from tests.support.cibs import (
 pytestmark = pytest.mark.root
 
 RESOURCES = promotable() + primitive("vip", "ocf:heartbeat:IPaddr2") + primitive("web")
+HOLD = '<rsc_location id="corotui-hold-db-clone-{0}" rsc="db-clone" node="{0}" score="-INFINITY"/>'
 LEFTOVER = '<rsc_location id="cli-ban-web-on-{0}" rsc="web" node="{0}" score="-INFINITY"/>'
 
 
@@ -77,6 +81,14 @@ async def test_status_names_the_same_cause_as_the_doctor(tools: Tools, fault: st
         text = database(tools, constraints="".join(LEFTOVER.format(node) for node in others))
     first, *_ = await tools.diagnose(text)
     assert first.what in [finding.what for finding in (await status(tools, text)).findings]
+
+
+async def test_hold_for_a_repair_is_not_advised_away(tools: Tools) -> None:
+    holds = "".join(HOLD.format(node) for node in NODES[1:])
+    cluster = await tools.load(monitored(database(tools, constraints=holds)))
+    view = brief_view(cluster.state, cluster.cib.config)
+    obstacles = [item for found in alternatives(view, view.members("db")[0]).values() for item in found]
+    assert [item.kind for item in obstacles] == [ObstacleKind.HOLD] * 2
 
 
 @pytest.mark.parametrize(("code", "maintenance"), [(9, "false"), (9, "true"), (7, "true")])
