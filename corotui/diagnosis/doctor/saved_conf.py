@@ -43,7 +43,8 @@ def conf_findings(part: TextPart, facts: SavedFacts) -> list[Finding]:
         diagnostics = [item for item in check(document, environment=environment) if item.code in codes]
     errors = [item for item in diagnostics if item.severity is Severity.ERROR]
     warnings = [item for item in diagnostics if item.severity is Severity.WARNING]
-    return [_finding(item, part, document, environment) for item in (*errors, *warnings)]
+    findings = [_finding(item, part, document, environment) for item in (*errors, *warnings)]
+    return [*facts.interface_findings(document), *findings]
 
 
 def _for_best_release(document: Document, environment: Environment) -> Sequence[Diagnostic]:

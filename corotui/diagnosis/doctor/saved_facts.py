@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.short_names import comparable_name
+from corotui.cluster.subject import Part
 from corotui.conf.document import Document, conf_nodes
 from corotui.conf.host import Address, parse_address
 from corotui.conf.lint.context import Environment
+from corotui.diagnosis.doctor.file_subjects import NEED_COROSYNC, node_subject, on_host
 from corotui.patterns import regex
 from corotui.stack.logs.parts import PartKind, TextPart
 
 _INET = regex(r"\binet6? (?:addr: ?)?([^\s/%]+)")
 _BRIEF = regex(r"(?m)^\s*\S+\s+(?:UP|DOWN|UNKNOWN|LOWERLAYERDOWN)\b(.*)")
 _WITH_PREFIX = regex(r"([^\s/]+)/\d+")
+_INTERFACE = regex(r"(?m)^\s*(?:\d+: )?([\w.-]+)(?:@\S+)?: (?:flags=\d+)?<([A-Z_,-]*)>")
+"""The first line of an interface in the output of `ip addr` or `ifconfig`, with its name and its flags."""
 _OMISSION = regex(r"\.\.\.|…")
 
 
@@ -37,6 +43,17 @@ class SavedFacts:
                 self._used.add(part)
         return Environment(resolved_names=resolved, addresses=addresses)
 
+    def interface_findings(self, document: Document) -> Iterator[Finding]:
+        """Yield a finding for each interface that has an address of the nodelist, and is down or has no carrier."""
+        for part in self._parts:
+            owner = _owner(part, document) if part.kind is PartKind.ADDRESSES else ""
+            own = [text for node in conf_nodes(document) if node.name == owner for text in node.addresses.values()]
+            _, *pieces = _INTERFACE.split(part.text)
+            for name, flags, body in zip(pieces[::3], pieces[1::3], pieces[2::3], strict=True):
+                is_usable = "UP" in flags.split(",") and "NO-CARRIER" not in flags
+                if not is_usable and not set(own).isdisjoint(_INET.findall(body)):
+                    yield _interface_finding(owner, name, flags, is_only_link=len(own) == 1)
+
     def unused(self) -> Iterator[tuple[TextPart, str]]:
         """Yield the outputs that no corosync.conf was checked against, each with a description."""
         for part in self._parts:
@@ -48,6 +65,28 @@ class SavedFacts:
                 yield part, "a list of addresses, which needs a nodelist, and a prompt with the name of its node"
             else:
                 yield part, "a list of interfaces or addresses that is incomplete; use the whole output of `ip addr`"
+
+
+def _interface_finding(node: str, name: str, flags: str, *, is_only_link: bool) -> Finding:
+    if "NO-CARRIER" in flags:
+        code = "no-carrier"
+        state = "has no carrier"
+        manual = "Check the cable and the switch port, or the network of the virtual machine."
+    else:
+        code = "interface-down"
+        state = "is down"
+        manual = f"Run `{command('ip', 'link', 'set', name, 'up')}` on {node}, and check its network configuration."
+    return Finding(
+        Severity.ERROR if is_only_link else Severity.WARNING,
+        code,
+        f"{name} on {node} {state}, and corosync uses its address.",
+        node=node,
+        place=name,
+        evidence=(Evidence(f"{name}: <{flags}>", node, "ip addr"),),
+        remedies=(Remedy(f"bring {name} up on {node}", manual=manual),),
+        about=(node_subject(Part.INTERFACE, node),),
+        breaks=on_host(node, *NEED_COROSYNC) if is_only_link else (),
+    )
 
 
 def _listed_names(part: TextPart, document: Document) -> dict[str, tuple[str, ...]]:

@@ -186,6 +186,20 @@ async def test_addresses_are_checked_against_the_nodelist(tmp_path: Path, form: 
 
 
 @pytest.mark.parametrize(
+    ("flags", "address", "codes"),
+    [
+        ("BROADCAST,MULTICAST", "192.168.5.1", ["interface-down"]),
+        ("NO-CARRIER,BROADCAST,MULTICAST,UP", "192.168.5.1", ["no-carrier"]),
+        ("NO-CARRIER,BROADCAST,MULTICAST,UP", "172.17.0.1", []),
+    ],
+)
+async def test_only_the_interface_of_a_link_must_be_up(tmp_path: Path, flags: str, address: str, codes: list) -> None:
+    working = ADDRESSES["long"].format("10.1.1.1" if codes else "192.168.5.1")
+    text = f"root@db1:~# ip a\n{working}7: br0.5@br0: <{flags}> mtu 1500\n    inet {address}/24 scope global br0.5\n"
+    assert problems(await diagnose(tmp_path, conf(), text)) == codes
+
+
+@pytest.mark.parametrize(
     "text",
     [
         ADDRESSES["long"].format("192.168.5.77"),
