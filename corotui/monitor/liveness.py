@@ -16,6 +16,9 @@ from corotui.monitor.model import NodeView
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 
+POWER_NOT_QUERIED = Unread("its fence device has not been queried yet")
+"""The automatic diagnosis runs no fence agent."""
+
 
 class PowerAnswer(StrEnum):
     """What a fence device has reported about a node."""

@@ -26,9 +26,11 @@ def symptoms_of(ring: Ring) -> Symptoms:
     if runs_only_default_conf(ring.nodes):
         return frozenset()
     symptoms = set()
-    for problem in cluster_health(ring).problems:
+    health = cluster_health(ring)
+    intended = {*_INTENDED, HealthKind.NO_SUCCESSOR} if health.has(*_INTENDED) else set()
+    for problem in health.problems:
         is_failure = problem.kind.state in _FAILED_STATES or problem.kind is HealthKind.PROBE_FAILED
-        if is_failure and problem.kind not in _INTENDED:
+        if is_failure and problem.kind not in intended:
             symptoms.add(problem)
     # A node that does not answer is one problem, but it matters to the doctor whether the others still count it.
     for view in ring.nodes:

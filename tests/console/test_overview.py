@@ -19,7 +19,7 @@ from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.doctor.case import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
-from corotui.monitor.health import Health
+from corotui.monitor.health import Health, HealthKind, HealthProblem
 from corotui.monitor.overview.grid import GridCell
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.symptoms import symptoms_of
@@ -262,6 +262,12 @@ async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_th
         await ui.press("f", "y")
         await ui.until(lambda: "verify_fix" in ui.called)
         assert ui.called.index("diagnose") < ui.called.index("fix")
+
+
+async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too() -> None:
+    health = Health((HealthProblem(HealthKind.SERVICE_DOWN, "pgsql"),))
+    async with console(diagnosed(overviews.database(), health=health)) as ui:
+        assert any(line.split()[1:2] == ["pgsql"] and "down" in line.split() for line in ui.lines)
 
 
 async def test_f_runs_nothing_if_the_doctor_now_has_another_step() -> None:

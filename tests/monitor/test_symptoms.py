@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.monitor.health import HealthKind, HealthProblem
+from corotui.monitor.health import HealthKind, HealthProblem, cluster_health
 from corotui.monitor.symptoms import DiagnosisSchedule, symptoms_of
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES
@@ -18,6 +18,13 @@ def test_healthy_cluster_and_intended_states_have_no_symptoms() -> None:
     in_standby = overviews.with_services(DB, nodes=(replace(NODES[0], standby=True), *NODES[1:]))
     states = console_states.ring(), overviews.unstable(), in_standby, overviews.with_services(DB, maintenance=True)
     assert [symptoms_of(state.ring) for state in states] == [frozenset()] * 4
+
+
+def test_standby_that_leaves_no_successor_is_no_symptom() -> None:
+    nodes = tuple(replace(node, standby=node.name != "node2") for node in NODES)
+    ring = overviews.with_services(overviews.VIP, nodes=nodes).ring
+    assert cluster_health(ring).has(HealthKind.NO_SUCCESSOR)
+    assert not symptoms_of(ring)
 
 
 def test_symptoms_change_when_a_silent_node_leaves_the_membership() -> None:

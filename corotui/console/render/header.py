@@ -61,7 +61,7 @@ def render_header(
     overview = overview or make_overview(ring)
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
-    troubles: Sequence[Trouble] = (*_diagnosed_troubles(state, ring), *overview.troubles)
+    troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles)
     if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
@@ -87,7 +87,7 @@ def render_header(
     return left.pad(context.width).styled(style)
 
 
-def _diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
+def diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
     """Return the started services that clients cannot use. The doctor can know that without a probe."""
     diagnosis = state.current_diagnosis
     if diagnosis is None or diagnosis.health is None:

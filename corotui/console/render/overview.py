@@ -79,6 +79,10 @@ def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]
 
 
 def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
+    if len(findings) == 1 and most > 1:
+        return context.text(findings[0].what, style=_STYLES[findings[0].severity], first=mark(findings[0].severity))[
+            :most
+        ]
     rows = []
     for finding in findings[:most]:
         line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))

@@ -11,7 +11,7 @@ from corotui.classes import dataclass
 from corotui.cluster.reading import Unread
 from corotui.errors import AuthenticationError, CommandTimeoutError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor import qdevice
-from corotui.monitor.liveness import LifeProbes, PowerAnswer
+from corotui.monitor.liveness import POWER_NOT_QUERIED, LifeProbes, PowerAnswer
 from corotui.monitor.model import NodeView
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
@@ -159,7 +159,7 @@ async def _query_power(
     devices = [device for device in configured_devices(cib, state) if device.settings.config.switches_power]
     answers = {device.name: PowerAnswer.NONE for device in devices if device.settings.config.lists(names[name])}
     if limit is None:
-        return Unread("its fence device has not been queried yet") if answers else {}
+        return POWER_NOT_QUERIED if answers else {}
     cells = await query_one_target(askers, names, devices, cib.config, name, limit)
     answers |= {cell.device: PowerAnswer.OFF for cell in cells if cell.state is PowerState.OFF}
     # If the nodes get different answers, "on" wins.

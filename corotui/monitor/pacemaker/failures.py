@@ -120,7 +120,9 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     if reason or failure.timed_out or view.depth is Depth.STATUS:
         return excerpt(reason, _MAX_REASON)
     known = {int(code): meaning for code, meaning in _MEANINGS.items()}
-    return known.get(failure.exit_code, f"the agent returned {failure.exit_code} and gave no reason")
+    returned = f"the agent returned {failure.exit_code}"
+    has_log = view.depth is Depth.SCHEDULER
+    return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)
 
 
 def named_paths(messages: Sequence[str]) -> list[str]:

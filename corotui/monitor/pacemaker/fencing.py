@@ -11,7 +11,7 @@ from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker.failures import failure_reason
 from corotui.monitor.pacemaker.nodes import fencing_awaits_quorum, is_fenced_while_online
-from corotui.monitor.pacemaker.obstacle_text import clauses, describe, obstacle_evidence
+from corotui.monitor.pacemaker.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
 from corotui.monitor.pacemaker.obstacles import Obstacle, failure_obstacle
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
@@ -161,14 +161,34 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         if (node in item.nodes and not item.is_clone) or item.is_missing
     ]
     why = finding.what
-    manual = "`corotui fencing status` shows what fails. Pacemaker then tries again."
-    repair = Remedy(f"repair the fencing of {node}", manual=manual)
+    repair = Remedy(f"repair the fencing of {node}", manual=_repair_steps(view, node))
     return replace(
         finding,
         what=f"{node} cannot be fenced because {reason}.",
         why=f"{why} This affects {format_list(waiting, most=8)}." if waiting else why,
         remedies=(repair, *finding.remedies),
         about=(Subject(Part.RECOVERY, node),),
+    )
+
+
+def _repair_steps(view: PacemakerView, node: str) -> str:
+    """Return what lets Pacemaker fence a node."""
+    coverage = view.coverage(node)
+    devices = coverage.device_names or coverage.gap_devices
+    if coverage.gap is CoverageGap.BANNED:
+        return "Remove those constraints or their cause. `crm_mon -1 -L` lists them."
+    if coverage.gap is CoverageGap.DEVICE_DISABLED:
+        role = view.cib.config(devices[0]).meta.get("target-role")
+        line = delete_meta(role.owner if role else devices[0], "target-role")
+        return f"If {devices[0]} may be used, run `{line}` on {view.state.asked}."
+    has_failed = any(failure.resource == node for failure in view.state.open_fence_failures)
+    if not (devices and has_failed and coverage.gap in (None, CoverageGap.NOT_REPORTED)):
+        return "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
+    # After stonith-max-attempts failures, only a new transition retries (daemons/controld/controld_fencing.c).
+    refresh = command("crm_resource", "--refresh", "--resource", devices[0])
+    return (
+        "`corotui fencing status` shows what fails. Pacemaker gives up after ten attempts. After the repair, run "
+        f"`{refresh}` on {view.state.asked}, so that it tries again."
     )
 
 
@@ -207,9 +227,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             gaps.setdefault(gap, []).append(node.name)
     all_disabled = bool(state.fence_devices) and all(device.is_off for device in state.fence_devices)
     for gap, nodes in gaps.items():
-        manual = "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
-        if view.coverage(nodes[0]).gap is CoverageGap.BANNED:
-            manual = "Remove those constraints or their cause. `crm_mon -1 -L` lists them."
+        manual = _repair_steps(view, nodes[0])
         yield Finding(
             Severity.WARNING,
             DEVICE_DOWN if all_disabled else "node-unfenceable",

@@ -31,6 +31,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.replica import Rating
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
 _VAGUE = (ObstacleKind.UNKNOWN, ObstacleKind.ABOUT_TO_START)
@@ -144,7 +145,9 @@ def _outage_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Fin
         else:
             finding = outage_finding(view, outage)
         remedies = finding.remedies if has_own_remedy else ()
-        yield replace(finding, code=code, severity=_outage_severity(view.state, resources), remedies=remedies)
+        is_lasting = outage.kind not in _VAGUE and all(resource.is_missing for resource in resources)
+        severity = _outage_severity(view.state, resources, is_lasting=is_lasting)
+        yield replace(finding, code=code, severity=severity, remedies=remedies)
 
 
 def _state_code(view: PacemakerView, resource: Resource) -> str:
@@ -193,12 +196,15 @@ def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     )
 
 
-def _outage_severity(state: Pacemaker, resources: Sequence[Resource]) -> Severity:
+def _outage_severity(state: Pacemaker, resources: Sequence[Resource], *, is_lasting: bool) -> Severity:
     """An error makes the health critical, which pages someone. That takes a lost primary, or the loss of everything."""
     if any(state.service_of(resource).lacks_primary for resource in resources):
         return Severity.ERROR
     enabled = [resource for resource in state.needed_resources if resource.state != "off" and not resource.orphaned]
-    return Severity.ERROR if len(state.missing) == len(enabled) else Severity.WARNING
+    # A group whose address still runs is lost too, but not while Pacemaker is still starting or recovering it.
+    states = {service.state for service in state.services} - {ServiceState.DISABLED}
+    has_lost_all = states == {ServiceState.DOWN} and is_lasting and not state.in_transition
+    return Severity.ERROR if has_lost_all or len(state.missing) == len(enabled) else Severity.WARNING
 
 
 def _as_risk(finding: Finding) -> Finding:

@@ -87,7 +87,7 @@ def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
             "pacemaker-unknown",
             f"Pacemaker's configuration (the CIB) {reason} on {state.asked}.",
             node=state.asked,
-            why="Constraints, fail counts and fence devices were not checked.",
+            why="Dependencies, fail counts and the coverage of the fence devices were not checked.",
             remedies=(Remedy("check Pacemaker", manual=f"Run `cibadmin --query` on {state.asked}."),),
         )
 

@@ -214,7 +214,7 @@ def _remedies(
             yield command_remedy(title, PacemakerChange.END_NODE_MAINTENANCE, state, obstacle.node)
         case ObstacleKind.UNMANAGED if obstacle.detail:
             manual = (
-                f"When the maintenance is finished, run `{_delete_meta(subject, obstacle.detail)}` on {state.asked}."
+                f"When the maintenance is finished, run `{delete_meta(subject, obstacle.detail)}` on {state.asked}."
             )
             yield Remedy(f"manage {subject or 'the resources'} again", manual=manual)
         case ObstacleKind.UNMANAGED:
@@ -228,7 +228,7 @@ def _remedies(
             manual = "Do not remove the constraint by hand. `corotui doctor` shows the repair, and then ends the hold."
             yield Remedy(f"repair {subject} on {obstacle.node}", manual=manual)
         case ObstacleKind.DISABLED:
-            manual = f"If the resource should run, run `{_delete_meta(subject, 'target-role')}` on {state.asked}."
+            manual = f"If the resource should run, run `{delete_meta(subject, 'target-role')}` on {state.asked}."
             yield Remedy(f"enable {subject or 'the resources'}", manual=manual)
         case ObstacleKind.ATTRIBUTE_RULE if target := _unreachable_target(view, obstacle):
             if obstacle is obstacles[0]:
@@ -270,7 +270,8 @@ def _goal(resource: Resource, kind: ObstacleKind) -> str:
     return f"allow {resource.name} to run"
 
 
-def _delete_meta(owner: str, name: str) -> str:
+def delete_meta(owner: str, name: str) -> str:
+    """Return the command that deletes a meta attribute of a resource or, without an owner, of rsc_defaults."""
     if not owner:
         return command("crm_attribute", "--type", "rsc_defaults", "--name", name, "--delete")
     return command("crm_resource", "--resource", owner, "--meta", "--delete-parameter", name)

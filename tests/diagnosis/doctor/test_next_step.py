@@ -20,7 +20,7 @@ from corotui.cluster.model import ServiceChecks
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
 from corotui.diagnosis.doctor.diagnose import group_by_cause
-from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.next_step import guide
@@ -89,13 +89,18 @@ class Scene:
     def hold(self) -> None:
         self.recording["cib"] = self.recording["cib"].replace("</constraints>", f"{HOLD}</constraints>")
 
-    async def guidance(self) -> Guidance:
+    async def guidance(self, agents: Agents = Agents.FENCE) -> Guidance:
         self.recording["status"] = {"node1": {**self.recording["status"]["node1"], "status": (0, self.status)}}
         for node in self.nodes.values():
             replay(node, self.recording)
         conf = conf_of(self.nodes["node2"])
         self.found = await examine(
-            Shells(self.nodes), cluster=self.cluster, conf=conf, sleep=no_sleep, read_history=lambda: self.history
+            Shells(self.nodes),
+            cluster=self.cluster,
+            conf=conf,
+            agents=agents,
+            sleep=no_sleep,
+            read_history=lambda: self.history,
         )
         for finding in self.found.findings:
             for remedy in finding.remedies:
@@ -310,6 +315,14 @@ async def test_dead_node_fix_pauses_only_the_devices_of_dead_nodes(scene: Scene,
     with_device(scene, hosts)
     step = await scene.guidance()
     assert (step.alternative.commands[0] == pause_command("bmc")) == is_paused
+
+
+async def test_diagnosis_without_fence_agents_refers_to_the_doctor_instead_of_another_step(scene: Scene) -> None:
+    lose_majority(scene)
+    with_device(scene, "node2")
+    step = await scene.guidance(Agents.NONE)
+    assert step.alternative is None
+    assert "`corotui doctor`" in step.remedy.manual
 
 
 @pytest.mark.parametrize("is_back", [False, True])

@@ -13,6 +13,7 @@ from corotui.monitor.health import HealthKind, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker.failover import alternatives
 from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker.obstacle_text import delete_meta
 from corotui.monitor.pacemaker.obstacles import ObstacleKind
 from corotui.monitor.pacemaker.view import brief_view
 from tests.support.cibs import (
@@ -81,6 +82,18 @@ async def test_status_names_the_same_cause_as_the_doctor(tools: Tools, fault: st
         text = database(tools, constraints="".join(LEFTOVER.format(node) for node in others))
     first, *_ = await tools.diagnose(text)
     assert first.what in [finding.what for finding in (await status(tools, text)).findings]
+
+
+async def test_loss_of_the_only_service_is_critical_although_its_address_runs(tools: Tools) -> None:
+    group = f'<group id="site">{primitive("vip", "ocf:heartbeat:IPaddr2")}{primitive("web")}</group>'
+    ring = await status(tools, tools.started(cib(group, ban("web", *NODES))))
+    assert [bool(resource.nodes) for resource in ring.pacemaker.service_resources] == [True, False]
+    assert check_state(ring) is CheckState.CRITICAL
+
+
+async def test_command_for_a_disabled_fence_device_names_it(tools: Tools) -> None:
+    (finding,) = (await status(tools, with_stopped_device(database(tools)))).findings
+    assert delete_meta("power", "target-role") in finding.remedies[0].manual
 
 
 async def test_hold_for_a_repair_is_not_advised_away(tools: Tools) -> None:

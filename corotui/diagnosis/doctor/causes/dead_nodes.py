@@ -14,7 +14,7 @@ from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.forced_quorum import quorum_commands
-from corotui.monitor.liveness import LifeProbes, LifeState, Liveness, Survivors, liveness_of
+from corotui.monitor.liveness import POWER_NOT_QUERIED, LifeProbes, LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.pacemaker.codes import UNCLEAN
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
@@ -39,7 +39,7 @@ def offer_declaration(context: DiagnosisContext, findings: Sequence[Finding], fi
     if not dead:
         return finding.remedies
     if objections := objections_to_declaring(context):
-        return (_instead_of_declaring(objections),)
+        return (_instead_of_declaring(context, objections),)
     remedy = _dead_node_remedy(context, pacemaker_view(context), [_liveness(context, name) for name in dead])
     if context.ring.quorate:
         return (*finding.remedies[:1], remedy)
@@ -64,10 +64,13 @@ def _liveness(context: DiagnosisContext, name: str) -> Liveness:
     return liveness_of(name, context.node_ids.get(name), probes or LifeProbes(), survivors)
 
 
-def _instead_of_declaring(objections: Sequence[Liveness]) -> Remedy:
+def _instead_of_declaring(context: DiagnosisContext, objections: Sequence[Liveness]) -> Remedy:
     alive = [life for life in objections if life.state is LifeState.ALIVE]
     if not alive:
         names = format_list([life.node for life in objections], most=4)
+        if any(node.life_probes and POWER_NOT_QUERIED in node.life_probes.unread for node in context.nodes):
+            manual = "Run `corotui doctor`. Its step depends on what the fence devices report."
+            return Remedy(f"run the doctor, which also checks the power of {names}", privileged=False, manual=manual)
         manual = f"{objections[0].objection} Correct that, or bring {names} back."
         return Remedy(f"find out whether {names} can be reached", privileged=False, manual=manual)
     names = format_list([life.node for life in alive], most=4)
