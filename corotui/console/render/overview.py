@@ -80,9 +80,8 @@ def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]
 
 def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
     if len(findings) == 1 and most > 1:
-        return context.text(findings[0].what, style=_STYLES[findings[0].severity], first=mark(findings[0].severity))[
-            :most
-        ]
+        (only,) = findings
+        return context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity))[:most]
     rows = []
     for finding in findings[:most]:
         line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))

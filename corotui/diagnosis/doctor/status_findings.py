@@ -104,9 +104,8 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     state = status.state
     if finding.code == "node-unclean":
         return _unclean(status, finding)
-    if finding.code in _FAILURE_CODES or (
-        finding.code == "resource-not-promoted" and failures_of(state, finding.place)
-    ):
+    has_failed_promotion = finding.code == "resource-not-promoted" and bool(failures_of(state, finding.place))
+    if finding.code in _FAILURE_CODES or has_failed_promotion:
         finding = replace(finding, about=(Subject(Part.RESOURCE, finding.place),))
     elif finding.code in ("resource-stopped", "resource-not-promoted"):
         finding = replace(finding, about=(STOPPED_RESOURCES,))

@@ -14,6 +14,7 @@ from corotui.monitor.pacemaker.codes import (
     NOT_PROMOTED,
     RESOURCE_STOPPED,
 )
+from corotui.monitor.pacemaker.fencing import fencing_failure
 from corotui.monitor.pacemaker.obstacle_text import (
     HEADLINE_CLAUSES,
     clauses,
@@ -252,3 +253,15 @@ def is_active_twice(view: PacemakerView, resource: Resource) -> bool:
         lost.update(resource.failed_on)
     is_promoted_twice = len(set(resource.promoted) - lost) > max(view.config(resource).promoted_max, 1)
     return resource.is_active_twice or (resource.name in view.cib.resources and is_promoted_twice)
+
+
+def is_loss_of_node(view: PacemakerView, outage: ServiceOutage) -> bool:
+    """True if the finding about an unclean node already reports the outage."""
+    root = outage.explanation.root
+    obstacles = outage.explanation.obstacles
+    if any(node.unclean and node.name == root.name for node in view.state.nodes):
+        return True  # the failed connection to a remote node is the loss of that node
+    if view.depth is Depth.STATUS or len(obstacles) > 1:
+        return False
+    # That finding has this failure, and a cleanup would not prevent the fencing.
+    return fencing_failure(view, obstacles[0].node) == (root, obstacles[0])

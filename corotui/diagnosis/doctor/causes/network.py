@@ -336,7 +336,7 @@ def _one_sided_peers(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         ip = context.expected_address(link.peer, link.link)
         if not link.connected or peer is None or ip is None:
             continue
-        if any((number, name) == (link.link, node.name) for number, name, _ in unreachable_peers(context, peer)):
+        if not any(back.connected and (back.link, back.peer) == (link.link, node.name) for back in peer.view.links):
             yield link.link, link.peer, ip
 
 

@@ -15,11 +15,11 @@ from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.pacemaker.codes import STOPPED, UNCLEAN
-from corotui.monitor.pacemaker.findings import PacemakerChecks, is_loss_of_node, protection_findings, with_reason
+from corotui.monitor.pacemaker.findings import PacemakerChecks, protection_findings, with_reason
 from corotui.monitor.pacemaker.instances import instance_findings
 from corotui.monitor.pacemaker.nodes import general_findings, split_findings
 from corotui.monitor.pacemaker.obstacles import ObstacleKind, standby_failure
-from corotui.monitor.pacemaker.outages import ServiceOutage, find_outages, outage_finding
+from corotui.monitor.pacemaker.outages import ServiceOutage, find_outages, is_loss_of_node, outage_finding
 from corotui.monitor.pacemaker.running import dead_resources, services_of
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.unfinished import MAINTENANCE
