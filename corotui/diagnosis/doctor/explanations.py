@@ -106,8 +106,8 @@ def _with_differences(
     differences = [item for item in find_differences(node, peers) if not _is_expected(item, subject)]
     missing = missing_requirements(node, subject.config, subject.required_unit)
     related = [item for item in differences if item.concerns(subject.compared_names) and not _is_boot_setting(item)]
-    if subject.was_running:  # it has started with its files
-        related = [item for item in related if item.kind != "content"]
+    if subject.was_running:  # it has started with its files; only its agent is read again
+        related = [item for item in related if item.kind != "content" or item.path == subject.config.agent_file]
     # With one peer, nothing shows which differences are normal.
     foreign = {name for other in others if other.config.agent for name in other.compared_names}
     unrelated = [item for item in differences if item not in related and not item.concerns(foreign) and peers[1:]]

@@ -40,6 +40,8 @@ from tests.support.recorded_evidence import (
     remove_from_ring,
 )
 
+AGENT = "/usr/lib/ocf/resource.d/site/app"
+MONITOR_RESULT = 'call-id="57" rc-code="1" op-status="0" interval="10000"'
 FAILED_START = """\
 2026-03-07T09:08:07+00:00 node3 systemd[1]: Starting corosync.service - Corosync Cluster Engine...
 2026-03-07T09:08:07+00:00 node3 corosync[968]: the flux capacitor cannot be found
@@ -120,6 +122,19 @@ def test_profile_holds_neither_a_checksum_nor_a_password() -> None:
 
 async def test_agent_that_differs_on_the_failing_node_is_found() -> None:
     assert "/usr/lib/ocf/resource.d/site/app" in about(await diagnose("agent-differs"), "app").what
+
+
+@pytest.mark.parametrize(
+    ("task", "path", "is_named"),
+    [("start", "/etc/app/app.conf", True), ("monitor", "/etc/app/app.conf", False), ("monitor", AGENT, True)],
+)
+async def test_only_the_agent_explains_the_end_of_a_running_resource(task: str, path: str, is_named: bool) -> None:
+    failure = 'id="app_last_failure_0" operation_key="app_start_0" operation="{}"'
+    edits = [(failure.format("start"), failure.format(task)), (f"content {AGENT}", f"content {path}")]
+    if task == "monitor":
+        edits.append(('call-id="57" rc-code="1" op-status="0" interval="0"', MONITOR_RESULT))
+    finding = about(await diagnose("agent-differs", *edits), "app")
+    assert (f"content of {path}" in f"{finding.what} {finding.why}") == is_named
 
 
 async def test_unit_that_is_also_active_on_another_node_is_an_error() -> None:
