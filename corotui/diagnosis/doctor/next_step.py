@@ -28,7 +28,7 @@ from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.pacemaker.codes import RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
+from corotui.monitor.pacemaker.codes import DEVICE_DOWN, RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
@@ -39,7 +39,6 @@ from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.replication.repair import DataDamage
 
-_DEVICE_DOWN = "fence-device-down"
 _SLOW_ACTION = "resource-action-slow"
 _FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents of databases advise
 
@@ -89,7 +88,7 @@ _URGENCIES = {
     data.RETURN_UNSAFE: _Urgency.PROTECTION,
     NODE_UNREACHABLE: _Urgency.POWER,
     # The BMC of a dead machine returns with it.
-    **dict.fromkeys((_DEVICE_DOWN, DEVICE_PAUSED), _Urgency.FENCE_DEVICE),
+    **dict.fromkeys((DEVICE_DOWN, DEVICE_PAUSED), _Urgency.FENCE_DEVICE),
 }
 
 

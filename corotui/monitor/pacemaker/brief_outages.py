@@ -57,8 +57,8 @@ def brief_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Findi
 
 def _state_code(view: PacemakerView, resource: Resource) -> str:
     """Return the code for a resource that is down; empty if that is intended, or while an action is running."""
-    if any(node.unclean and node.name == resource.name for node in view.state.nodes):
-        return ""  # the connection to a lost remote node
+    if view.is_lost_connection(resource):
+        return ""  # the finding about its node reports it
     is_missing = resource.is_missing and not view.state.stops_all
     if resource.failed or resource.blocked or (is_missing and failures_of(view.state, resource.name)):
         return FAILED
@@ -106,7 +106,10 @@ def _outage_severity(state: Pacemaker, resources: Sequence[Resource], *, is_last
     if any(state.service_of(resource).lacks_primary for resource in resources):
         return Severity.ERROR
     enabled = [resource for resource in state.needed_resources if resource.state != "off" and not resource.orphaned]
+    if len(state.missing) == len(enabled):
+        return Severity.ERROR
     # A group whose address still runs is lost too, but not while Pacemaker is still starting or recovering it.
     states = {service.state for service in state.services} - {ServiceState.DISABLED}
-    has_lost_all = states == {ServiceState.DOWN} and is_lasting and not state.in_transition
-    return Severity.ERROR if has_lost_all or len(state.missing) == len(enabled) else Severity.WARNING
+    if states == {ServiceState.DOWN} and is_lasting and not state.in_transition:
+        return Severity.ERROR
+    return Severity.WARNING

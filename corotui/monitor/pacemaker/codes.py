@@ -1,5 +1,6 @@
 """The codes of the findings about Pacemaker that other modules refer to."""
 
+DEVICE_DOWN = "fence-device-down"
 DISABLED = "resource-disabled"
 FAILED = "resource-failed"
 INSTANCE_MISSING = "resource-instance-missing"

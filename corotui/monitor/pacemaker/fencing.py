@@ -9,6 +9,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
+from corotui.monitor.pacemaker.codes import DEVICE_DOWN
 from corotui.monitor.pacemaker.failures import failure_reason
 from corotui.monitor.pacemaker.nodes import fencing_awaits_quorum, is_fenced_while_online
 from corotui.monitor.pacemaker.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
@@ -24,7 +25,6 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.pacemaker.values import resource_id
 
-DEVICE_DOWN = "fence-device-down"
 _MAX_REASON = 200  # characters
 _PYTHON_WARNING = regex(r":\d+: \w+Warning: ")
 """Most fence agents are Python programs, which print such lines on every run."""

@@ -14,6 +14,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.pacemaker import fencing
 from corotui.monitor.pacemaker.brief_outages import brief_findings
 from corotui.monitor.pacemaker.codes import (
+    DEVICE_DOWN,
     FAILED,
     NO_FAILOVER,
     UNCLEAN,
@@ -68,7 +69,7 @@ class PacemakerChecks:
         findings += _worst(map(_as_risk, protection_findings(view, has_outage=bool(outages))))
         findings += _worst(instance_findings(view, findings))
         findings += _without_successor(self.state, findings)
-        findings += _other_failures(self.state, findings)
+        findings += _other_failures(view, findings)
         notes = [*_earlier_failures(view, findings), *_unfenced_pair(self.state, findings), *_tickets(self.state)]
         return [*findings, *notes]
 
@@ -114,7 +115,7 @@ def _worst(findings: Iterable[Finding]) -> list[Finding]:
 
 def _as_risk(finding: Finding) -> Finding:
     """A failed fence device does not make the health critical."""
-    return replace(finding, severity=Severity.WARNING) if finding.code == fencing.DEVICE_DOWN else finding
+    return replace(finding, severity=Severity.WARNING) if finding.code == DEVICE_DOWN else finding
 
 
 def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Finding]:
@@ -135,10 +136,9 @@ def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Findi
     return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why)]
 
 
-def _other_failures(state: Pacemaker, found: Sequence[Finding]) -> list[Finding]:
+def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Finding]:
     """A resource that has failed keeps its released code, even if its node is fenced or if it runs twice."""
-    lost = {node.name for node in state.nodes if node.unclean}
-    failed = [item for item in state.needed_resources if item.failed_on and item.name not in lost]
+    failed = [item for item in view.state.needed_resources if item.failed_on and not view.is_lost_connection(item)]
     if not failed or any(finding.code == FAILED for finding in found):
         return []
     what = f"{failed[0].name} has failed on {format_list(failed[0].failed_on, most=4)}."
@@ -147,10 +147,13 @@ def _other_failures(state: Pacemaker, found: Sequence[Finding]) -> list[Finding]
 
 def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
     """Yield a note for each resource that has failed, and has been disabled since."""
-    state = view.state
     reported = {finding.place for finding in found}
-    failed = [item for item in state.needed_resources if view.failures(item) and not (item.nodes or item.is_wanted)]
-    for resource in [item for item in failed if item.name not in reported][:MAX_LISTED]:
+    failed = []
+    for resource in view.state.needed_resources:
+        is_disabled = not resource.nodes and not resource.is_wanted
+        if is_disabled and view.failures(resource) and resource.name not in reported:
+            failed.append(resource)
+    for resource in failed[:MAX_LISTED]:
         nodes = sorted({failure.node for failure in view.failures(resource)})
         what = f"{resource.name} failed on {format_list(nodes, most=4)} earlier."
         remedy = failure_remedy(view, resource, may_fail_again=False)
@@ -169,9 +172,8 @@ def _unfenced_pair(state: Pacemaker, found: Sequence[Finding]) -> Iterator[Findi
 
 def _tickets(state: Pacemaker) -> Iterator[Finding]:
     for ticket in state.tickets[:MAX_LISTED]:
-        if waiting := [
-            resource.name for resource in state.service_resources if ticket.name in resource.awaited_tickets
-        ]:
+        waiting = [resource.name for resource in state.service_resources if ticket.name in resource.awaited_tickets]
+        if waiting:
             condition = "is in standby" if ticket.granted else "is not granted to this site"
             yield Finding(
                 Severity.INFO,

@@ -259,8 +259,8 @@ def is_loss_of_node(view: PacemakerView, outage: ServiceOutage) -> bool:
     """True if the finding about an unclean node already reports the outage."""
     root = outage.explanation.root
     obstacles = outage.explanation.obstacles
-    if any(node.unclean and node.name == root.name for node in view.state.nodes):
-        return True  # the failed connection to a remote node is the loss of that node
+    if view.is_lost_connection(root):
+        return True
     if view.depth is Depth.STATUS or len(obstacles) > 1:
         return False
     # That finding has this failure, and a cleanup would not prevent the fencing.

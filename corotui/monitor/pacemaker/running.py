@@ -32,6 +32,7 @@ from corotui.monitor.pacemaker.reasons import explain, unmanaged_obstacle
 from corotui.monitor.pacemaker.unwatched import is_unwatched
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.services import is_container
 from corotui.stack.pacemaker.values import INFINITY, PROBE
 
@@ -170,9 +171,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
     count = sum(view.cib.fail_counts.get(resource.name, {}).values())
     is_repeating = _MANY_FAILURES <= count < INFINITY and view.age(failures[0]) < _RECENT
     is_ignored = view.config(resource).on_fail.get(failures[0].task) == "ignore"
-    online = {node.name for node in view.state.nodes if node.state == "online"}
-    vacant = online.difference(resource.nodes) if resource.stopped_instances and resource.is_probed else set()
-    stopped_on = sorted({failure.node for failure in failures if failure.node in vacant})
+    stopped_on = _stopped_after_failure(view, resource, failures)
     if is_ignored:
         what = f"{resource.name} is shown as started although {reasons}, because the action has on-fail=ignore."
     elif resource.failed_on:
@@ -195,6 +194,15 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
     )
+
+
+def _stopped_after_failure(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> list[str]:
+    """Return the online nodes on which an instance of a clone has failed, and has not started again."""
+    if not resource.stopped_instances or not resource.is_probed:
+        return []
+    online = {node.name for node in view.state.nodes if node.state == "online"}
+    failed = {failure.node for failure in failures}
+    return sorted(failed.intersection(online).difference(resource.nodes))
 
 
 def _unwatched(view: PacemakerView) -> Iterator[Finding]:

@@ -164,12 +164,18 @@ class PacemakerView:
         """Return the inactive units on which the unit of a failed or slow resource depends on a node."""
         return self.hosts[node].required_units.get(resource, ()) if node in self.hosts else ()
 
+    def is_lost_connection(self, resource: Resource) -> bool:
+        """True for the connection to an unclean remote node, which has the name of that node."""
+        return any(node.unclean and node.name == resource.name for node in self.state.nodes)
+
     def age(self, action: AgentAction) -> float:
         """Return the seconds since an action began, or 0 if that is unknown."""
         if self.depth is Depth.SCHEDULER:
             return self.now - action.at
-        # The CIB's times are by the node's clock, which was not read. Those of a status are converted.
-        for failure in self.state.failures if action not in self.cib.pending else ():
+        # The CIB's times are by the node's clock, which was not read. A status has only the failures, in local time.
+        if action in self.cib.pending:
+            return 0.0
+        for failure in self.state.failures:
             if (failure.resource, failure.node) == (action.resource, action.node) and failure.at is not None:
                 return self.state.taken_at - failure.at
         return 0.0
