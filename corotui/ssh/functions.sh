@@ -150,13 +150,18 @@ corosync_journal() {
     "$@" _SYSTEMD_UNIT=corosync.service + UNIT=corosync.service _PID=1 + SYSLOG_IDENTIFIER=corosync _UID=0
 }
 
-# newest_entries COUNT COMMAND...: run a journalctl command for its newest COUNT entries, and print them oldest first.
-# Together with --since, -n alone selects the oldest entries in some versions of systemd, such as 252.
-newest_entries() {
+# newest_first COUNT COMMAND...: run a journalctl command for its newest COUNT entries, and print them newest first.
+# Together with --since, -n alone selects the oldest entries in some versions of systemd, such as 252. Without --until,
+# -r -n skips the newest entries in others, such as 219 and 239 (systemd issue 1596). The clock may have been set back.
+newest_first() {
     entry_count=$1
     shift
-    "$@" -r -n "$entry_count" | tac
+    case " $* " in *" --until="*) ;; *) set -- "$@" --until=+1d ;; esac
+    "$@" -r -n "$entry_count"
 }
+
+# newest_entries COUNT COMMAND...: the same entries, oldest first.
+newest_entries() { newest_first "$@" | tac; }
 
 # precise_form: print the output format of journalctl that has exact times. systemd 219 (RHEL 7) has no short-unix. Its
 # short-precise has no year and no zone, so run journalctl with TZ=UTC.

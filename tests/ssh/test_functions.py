@@ -147,8 +147,18 @@ async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteSc
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
-def test_newest_entries_are_printed_oldest_first(shell: tuple[str, ...]) -> None:
-    """The stand-in counts from the start of the period unless it reads backwards, as systemd 252 does."""
-    journal = 'journal() { if [ "$1" = -r ]; then seq 9 -1 1 | head -n "$3"; else seq 9 | head -n "$2"; fi; }'
-    script = with_functions(f"{journal}\nnewest_entries 3 journal")
+@pytest.mark.parametrize("until", ["", "--until=@9"])
+def test_newest_entries_are_printed_oldest_first(shell: tuple[str, ...], until: str) -> None:
+    """The stand-in counts from the start unless it reads backwards, as systemd 252 does.
+
+    Without --until, it then skips the newest entries, as systemd 239 does. It rejects a second --until.
+    """
+    journal = """journal() {
+        case "$1 $2" in
+        --until=*" -r") seq 9 -1 1 | head -n "$4" ;;
+        "-r -n") seq 9 -1 1 | tail -n "+$3" ;;
+        "-n "*) seq 9 | head -n "$2" ;;
+        esac
+    }"""
+    script = with_functions(f"{journal}\nnewest_entries 3 journal {until}")
     assert subprocess.run([*shell, "-c", script], capture_output=True, text=True, check=True).stdout == "7\n8\n9\n"

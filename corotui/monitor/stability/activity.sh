@@ -4,7 +4,8 @@ export TZ=UTC
 
 # The newest changes of units, as "TIME BOOT MESSAGE_ID UNIT FIRST_WORD". The IDs are from systemd's catalog.
 units() {
-    limit 5 journalctl -q --no-pager -o export --since="@$((since - 86400))" --until="@$((until + 1))" -r -n 3000 _PID=1 \
+    newest_first 3000 limit 5 journalctl -q --no-pager -o export --since="@$((since - 86400))" \
+        --until="@$((until + 1))" _PID=1 \
         MESSAGE_ID=7d4958e842da4a758f6c1cdc7b36dcc5 MESSAGE_ID=39f53479d3a045ac8e11786248231fbf \
         MESSAGE_ID=be02cf6855d2428ba40df7e9d022f03d MESSAGE_ID=7ad2d189f7e94e70a38c781354912448 \
         MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c MESSAGE_ID=9d1aaa27d60140bd96365438aad20286 \
