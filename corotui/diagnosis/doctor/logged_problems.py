@@ -10,7 +10,9 @@ from corotui.diagnosis.doctor.context import logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.patterns import regex
 from corotui.stack.logs.conditions import without_ended
+from corotui.stack.logs.error_rating import rate
 from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.messages import ExplainedMessage, Message
 from corotui.stack.messages.scope import explain_logged
 
@@ -23,10 +25,6 @@ _MIN_SILENCE = 4.0  # seconds without a repetition after which a message has sto
 _MAX_SILENCE = 90.0
 _SETTLING = 10.0  # seconds after a start or a membership change in which daemons complain about each other
 _LEVEL = regex(r"^\s*(?:\[[a-z]+\] )?(emerg|alert|crit|error|warning|notice|info): +(?:\w+_\w+: +)?")
-_SEVERE_LEVELS = ("emerg", "alert", "crit", "error")
-_SOUNDS_SEVERE = regex(r"(?i)\b(?:error|unable|cannot|can't|couldn't|could not|failed|denied)\b")
-_AGENT_OUTPUT = regex(r"\S+\[\d+\] stderr: ")
-"""pacemaker-fenced 2.1 logs all that an agent prints to stderr as a warning, even if the agent succeeds."""
 _NUMBER = regex(r"\b[0-9a-f]*[0-9][0-9a-f]*\b")
 
 
@@ -35,7 +33,8 @@ class _Line:
     at: float
     program: str
     text: str
-    level: str
+    gravity: Gravity
+    """The rating of a message that the dictionary lacks."""
     explained: ExplainedMessage | None
     raw: str
 
@@ -126,7 +125,9 @@ def _parse(raw: str) -> _Line | None:
     level = _LEVEL.match(parsed.text)
     text = parsed.text[level.end() :] if level else parsed.text.strip()
     explained = explain_logged(parsed.program, parsed.text.strip())
-    return _Line(at, parsed.program, text, level[1] if level else "", explained, raw)
+    rated = None if explained else rate(parsed.program, parsed.text.strip())
+    gravity = Gravity.NONE if rated is None or rated.is_faint else rated.gravity
+    return _Line(at, parsed.program, text, gravity, explained, raw)
 
 
 def _ended(lines: Sequence[_Line]) -> set[str]:
@@ -148,15 +149,13 @@ def _is_problem(line: _Line) -> bool:
         return line.explained.message.is_significant and line.explained.message.file != "systemd"
     if line.program in ("kernel", "systemd"):
         return False  # most of their lines have nothing to do with the cluster
-    if _AGENT_OUTPUT.match(line.text):
-        return _SOUNDS_SEVERE.search(line.text) is not None
-    return _is_error(line) or line.level == "warning"
+    return line.gravity >= Gravity.WARNING
 
 
 def _is_error(line: _Line) -> bool:
     if line.explained is not None:
         return line.explained.message.severity == "error"
-    return line.level in _SEVERE_LEVELS if line.level else _SOUNDS_SEVERE.search(line.text) is not None
+    return line.gravity >= Gravity.ERROR
 
 
 def _started(node: NodeEvidence, program: str) -> float:
