@@ -50,9 +50,13 @@ OFFLINE_COMMANDS = {
     "why --from LOG": (
         *LOGS,
         "diagnosis.incidents",
+        "diagnosis.doctor.assessment",
+        "diagnosis.doctor.kept_causes",
+        "diagnosis.doctor.parts",
         "stack.pacemaker.agents",
         "stack.pacemaker.input_changes",
         "stack.pacemaker.values",
+        "monitor.event_kinds",
         "monitor.json_form",
         "monitor.stability",
     ),

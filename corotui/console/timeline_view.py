@@ -15,9 +15,9 @@ from corotui.console.render.timeline import render_legend, render_timeline, time
 from corotui.console.session import Session
 from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.event_kinds import EventKind
-from corotui.monitor.history.past import merged_past
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import (
     USUAL_TIMEOUT,
     WEEK,

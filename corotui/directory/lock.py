@@ -45,7 +45,7 @@ class LockHolder:
     @classmethod
     def this_process(cls, directory: Path, step: str = "") -> Self:
         """Return a LockHolder that describes this process, with the current time as the time of acquisition."""
-        return cls(f"{_operator()}@{socket.gethostname()}", str(directory), os.getpid(), time.time(), step, boot_id())
+        return cls(operator_name(), str(directory), os.getpid(), time.time(), step, boot_id())
 
     @classmethod
     def parse(cls, text: str | bytes) -> Self | None:
@@ -91,6 +91,11 @@ def process_exists(pid: int) -> bool:
     except PermissionError:
         pass
     return True
+
+
+def operator_name() -> str:
+    """Return the operator as user@host."""
+    return f"{_operator()}@{socket.gethostname()}"
 
 
 def _operator() -> str:

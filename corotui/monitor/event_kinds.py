@@ -187,6 +187,8 @@ class EventFields:
     """The finding code of a diagnosed problem."""
     next_step: str | None = None
     """The doctor's human-readable next step."""
+    evidence: str | None = None
+    """The first piece of evidence for a diagnosed problem."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -160,7 +160,8 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"{format_size(fields.lag_bytes)} behind"
         case EventKind.DIAGNOSED:
             certainty = "certain" if fields.is_certain else "likely"
-            return f"{certainty}; next step: {fields.next_step}" if fields.next_step else certainty
+            next_step = fields.next_step and f"next step: {fields.next_step}"
+            return "; ".join(filter(None, (certainty, fields.evidence, next_step)))
         case EventKind.NOT_MONITORED:
             return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:

@@ -18,6 +18,7 @@ from corotui.monitor.links import LinkTracker, MetricTracker, RingTimers, ring_t
 from corotui.monitor.member_events import SETTLING, MemberTracker
 from corotui.monitor.model import NodeView, Ring, RingEvent, responding_views
 from corotui.monitor.resource_events import ResourceTracker
+from corotui.monitor.suspensions import Suspensions
 from corotui.patterns import regex
 from corotui.stack.pacemaker.status import Pacemaker
 
@@ -249,10 +250,10 @@ class ChangeTracker:
     their cause is clear.
     """
 
-    def __init__(self, *, patient: bool = False) -> None:
+    def __init__(self, *, patient: bool = False, interval: float | None = None) -> None:
         """Create a tracker. If `patient` is true, events are delayed until their cause is clear.
 
-        Use `patient` only if updates are frequent.
+        Use `patient` only if updates are frequent. With their `interval` in seconds, a longer pause is a suspension.
         """
         self._debounce = patient
         self._has_formed = False
@@ -268,6 +269,7 @@ class ChangeTracker:
         self._explained_at = -inf
         self._changed_at = -inf  # of the members, nodes or links
         self._reloaded_at = -inf  # a reload can delay the token
+        self._suspensions = Suspensions(inf if interval is None else interval)
         self.due = inf
         """The next time at which a delayed event may need to be reported, even if no node reports a change."""
 
@@ -277,6 +279,7 @@ class ChangeTracker:
         `latest` is Pacemaker's newest state, if `ring` has the last settled one. Its modes and failures are reported
         without delay.
         """
+        self._suspensions.note(at)
         causes = self._resources.observe(latest)
         views = self._without_default_daemons(ring.nodes)
         self._members.observe(views)
@@ -338,5 +341,7 @@ class ChangeTracker:
         self._members.reformed = None
         if event.at - self._changed_at < timers.new_ring:
             return []
+        if self._suspensions.is_catching_up(event.at):
+            return []  # the ring ID has changed at some time during the suspension, for reasons that only the logs show
         self._explained_at = at
         return [replace(event, at=at)]

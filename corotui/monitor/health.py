@@ -15,6 +15,7 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.json_form import to_json_form
+from corotui.monitor.links import link_states
 from corotui.monitor.membership import describe_membership_problem
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
@@ -88,7 +89,7 @@ class HealthKind(StrEnum):
     UNMONITORED = "unmonitored"
     PACEMAKER_WARNING = "pacemaker-warning"
     UNSTABLE = "unstable"
-    """The token was lost lately. Scripts rely on the state, so this does not lower it."""
+    """The token was lost lately, or a link has kept failing. Scripts rely on the state, so this does not lower it."""
     CATCHING_UP = "catching-up"
     SERVICE_PARTIAL = "service-partial"
     """A part of a working service is not running. It is disabled, or another problem is the cause."""
@@ -251,6 +252,19 @@ def cluster_health(ring: Ring) -> Health:
     return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))
 
 
+def flapping_now(ring: Ring) -> set[int]:
+    """Return the links that keep failing and coming back, unless they are also down elsewhere."""
+    flapping = [link for link in ring.stability.flapping if link.is_ongoing] if ring.stability else []
+    if not flapping:
+        return set()
+    numbers = {summary.link for summary in ring.links if any(link.link in (summary.link, None) for link in flapping)}
+    for (number, *ends), is_up in link_states(ring.nodes).items():
+        is_explained = any(link.link in (number, None) and set(link.nodes) <= set(ends) for link in flapping)
+        if not is_up and not is_explained and set(ends) <= set(ring.members):
+            numbers.discard(number)
+    return numbers
+
+
 # What blocks a reboot or a failover test
 
 
@@ -380,7 +394,7 @@ def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
             yield HealthProblem(HealthKind.NO_SSH, node=view.name, text=text)
     if ring.change is not None:
         yield HealthProblem(HealthKind.CHANGE_UNFINISHED, text=ring.change.summary)
-    if ring.stability is not None and ring.stability.losses:
+    if ring.stability is not None and ring.stability.is_unstable:
         yield HealthProblem(HealthKind.UNSTABLE, text=f"unstable: {describe_instability(ring.stability)}")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 
 from corotui.classes import dataclass
-from corotui.monitor.health import HealthKind, HealthProblem, HealthState, cluster_health
+from corotui.monitor.health import HealthKind, HealthProblem, HealthState, cluster_health, flapping_now
 from corotui.monitor.model import Ring, runs_only_default_conf
 
 Symptoms = frozenset[HealthProblem]
@@ -28,6 +28,11 @@ def symptoms_of(ring: Ring) -> Symptoms:
     symptoms = set()
     health = cluster_health(ring)
     intended = {*_INTENDED, HealthKind.NO_SUCCESSOR} if health.has(*_INTENDED) else set()
+    flapping = flapping_now(ring)
+    if flapping:  # one symptom, whether its paths are up or down at this moment
+        symptoms.add(HealthProblem(HealthKind.UNSTABLE, " ".join(map(str, sorted(flapping)))))
+    if flapping and all(summary.link in flapping or summary.connected == summary.paths for summary in ring.links):
+        intended.add(HealthKind.LINK)
     for problem in health.problems:
         is_failure = problem.kind.state in _FAILED_STATES or problem.kind is HealthKind.PROBE_FAILED
         if is_failure and problem.kind not in intended:

@@ -29,6 +29,7 @@ from corotui.monitor.history.store import latest_events
 from corotui.ssh.fanout import Shells
 from corotui.workflow.examiner import Examiner
 from corotui.workflow.failed_fixes import record_failed_fix
+from corotui.workflow.incidents import with_diagnoses
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -93,6 +94,7 @@ class Doctor(Operations):
             incident = None
             try:
                 report = await find_incidents(shells, at - SECONDS_BEFORE, names, focus=None)
+                report = await with_diagnoses(report, self.directory, self.state.ring_events)
             except (CorotuiError, ExceptionGroup) as error:
                 if not is_known_error(error):
                     raise

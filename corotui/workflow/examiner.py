@@ -25,11 +25,13 @@ from corotui.engine.record.unfinished import find_unfinished
 from corotui.errors import is_known_error
 from corotui.monitor.change_record import damage_findings
 from corotui.monitor.expected import names_from_conf
-from corotui.monitor.history.store import replication_history
+from corotui.monitor.history.store import recent_past, replication_history
+from corotui.monitor.stability.model import RECENT
 from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, without_failed_fixes
+from corotui.workflow.incidents import with_diagnoses
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
@@ -80,7 +82,8 @@ class Examiner(Operations):
             await has_result.wait()
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
             since = time.time() - period
-            return await find_incidents(shells, since, names, timeout=_LOG_TIMEOUT, focus=None, slow_nodes=slow_nodes)
+            found = await find_incidents(shells, since, names, timeout=_LOG_TIMEOUT, focus=None, slow_nodes=slow_nodes)
+            return await with_diagnoses(found, self.directory, self.state.ring_events)
 
         reading = asyncio.create_task(search())
         try:
@@ -144,6 +147,7 @@ class Examiner(Operations):
             agents=self.agents,
             query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
             read_history=partial(replication_history, self.directory),
+            stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
             early=show_early,
             on_gathered=on_early,
         )

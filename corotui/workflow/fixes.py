@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -19,6 +20,7 @@ from corotui.changes.fix.impact import (
     scenario_of,
     unstable_nodes,
 )
+from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import run_remedies
 from corotui.classes import dataclass
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
@@ -236,6 +238,7 @@ class Fixes(Operations):
         self.store.update(was_fix_preparation=is_preparation)
         if is_preparation:
             fixed = ()
+        began = time.time()
         try:
             outcome = await self._execute(approved, refresh=refresh)
         except (CorotuiError, ExceptionGroup) as failure:
@@ -245,6 +248,8 @@ class Fixes(Operations):
             raise
         if fixed and outcome.status in (RolloutStatus.FAILED, RolloutStatus.UNDONE):
             record_failed_rollout(self.directory, fixed, outcome)
+        if fixed and outcome.status is RolloutStatus.DONE:
+            await note_fixes(await self.shells.connected(), fixed, began)
         return outcome
 
     async def _execute(self, approved: Approved[FixPlan], *, refresh: bool) -> Outcome:

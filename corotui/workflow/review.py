@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Mapping
 
@@ -15,6 +16,8 @@ from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import RefusedError
+from corotui.monitor.history.store import recent_past
+from corotui.monitor.stability.model import WEEK
 from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.findings import collect_findings
 from corotui.workflow.local_state import LocalState
@@ -70,6 +73,7 @@ class Resilience(Operations):
                 facts,
                 self.store.report,
                 ssh_optional=state.ssh_optional,
+                stored=await asyncio.to_thread(recent_past, self.directory, WEEK),
             )
             checked: list[Finding] = []
             for findings in collect_findings(facts, state.cluster.install, conf).values():

@@ -21,8 +21,8 @@ from corotui.monitor.event_kinds import EventSource
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.fill import fill_last_gap
-from corotui.monitor.history.record import longest_pause, recording
-from corotui.monitor.history.store import as_inferred, latest_events
+from corotui.monitor.history.record import recording
+from corotui.monitor.history.store import as_inferred, latest_events, recent_past
 from corotui.monitor.log import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
@@ -31,6 +31,7 @@ from corotui.monitor.service_probes import ProbeWatch
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
+from corotui.monitor.suspensions import longest_pause
 from corotui.monitor.watch import watch as watch_ring
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.cib_history import OperationResult
@@ -161,8 +162,9 @@ class WatchedRing(Operations):
                 yield change
 
     async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
-        tracker = ChangeTracker(patient=True)
-        stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT)
+        tracker = ChangeTracker(patient=True, interval=interval)
+        stored = await asyncio.to_thread(recent_past, self.directory, RECENT)
+        stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT, stored, interval)
         unasked = UnaskedDiagnosis(self.store, self.directory, self.shells)
         while self.state.node_names:
             expected_by = _expectation_inputs(self.state)

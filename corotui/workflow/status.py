@@ -10,11 +10,12 @@ from corotui.cluster.finding import by_severity
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
+from corotui.monitor.history.store import recent_past
 from corotui.monitor.model import Ring
 from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.service_probes import try_services, with_attempts
 from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
-from corotui.monitor.stability.assessment import assess, logged_past, read_ring_logs
+from corotui.monitor.stability.assessment import read_ring_logs, stability_of
 from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
@@ -45,8 +46,8 @@ class StatusQuery(Operations):
                 ring = await views
                 pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell, started=started)
                 if reading is not None:
-                    logs = await reading
-                    ring = replace(ring, stability=assess(ring, logs, logged_past(ring, logs), time.time()))
+                    stored = recent_past(self.directory, look_back)
+                    ring = replace(ring, stability=stability_of(ring, await reading, stored, time.time()))
             answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
             if answers and pacemaker is not None and cib is not None:
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)

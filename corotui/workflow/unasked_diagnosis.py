@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ignore_event
-from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, FindingKey
+from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, FindingKey, Severity
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import outgoing_text
 from corotui.directory.directory import Directory
@@ -145,10 +145,17 @@ class UnaskedDiagnosis(Operations):
 
 def diagnosed_event(finding: Finding, step: str) -> RingEvent:
     """Return the event for a problem. The history stores its texts, so their secrets are removed."""
+    from corotui.diagnosis.doctor.kept_causes import kept_cause  # a healthy cluster never needs it
+
+    kept = kept_cause(finding, time.time())
+    is_partial = finding.severity is not Severity.ERROR and bool(finding.links)
     fields = EventFields(
+        nodes=kept.nodes,
+        link=finding.links[0] if is_partial else None,
+        evidence=kept.proof or None,
         code=finding.code,
-        title=excerpt(outgoing_text(finding.what.removesuffix(".")), _MAX_TEXT),
+        title=kept.title,
         is_certain=finding.certain,
         next_step=excerpt(outgoing_text(step), _MAX_TEXT) or None,
     )
-    return RingEvent(time.time(), EventKind.DIAGNOSED, finding.severity, finding.node, fields)
+    return RingEvent(kept.at, EventKind.DIAGNOSED, finding.severity, finding.node, fields)

@@ -136,7 +136,10 @@ def test_fix_option_runs_only_the_first_remedy_of_a_finding(cluster: Cluster) ->
     remedies = (Remedy("first", "node1", ("one",)), Remedy("second", "node1", ("two",)))
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
-    assert cluster.commands == [("node1", "one")]
+    assert cluster.commands[0] == ("node1", "one")
+    assert [(node, line.split()[:3]) for node, line in cluster.commands[1:]] == [
+        (node, ["sh", "-s", "note"]) for node in ("node1", "node2")
+    ]
 
 
 @pytest.mark.parametrize(("options", "ran"), [(["--yes"], ["one"]), ([], ["one", "two"])])

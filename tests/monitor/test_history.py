@@ -18,6 +18,7 @@ import pytest
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory.directory import Directory
+from corotui.monitor import suspensions
 from corotui.monitor.event_kinds import EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import record, store
@@ -221,7 +222,7 @@ async def test_period_without_reachable_nodes_is_recorded_as_a_monitoring_gap(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The nodes' journals know more about such a period than states in which every node is unreachable."""
-    monkeypatch.setattr(record, "LONGEST_PAUSE", 0.5)
+    monkeypatch.setattr(suspensions, "LONGEST_PAUSE", 0.5)
     silent = merge_views([node_view(name, reachable=False) for name in NAMES], EXPECTED)
     began = time.time()
     async with recorder(directory, 0) as record_change:

@@ -10,7 +10,7 @@ import pytest
 from corotui.console.render.layout import plain_text
 from corotui.console.render.timeline import render_timeline, timeline_cells
 from corotui.directory.directory import Directory
-from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched, stored_past, stored_readings
+from corotui.monitor.history.store import stored_past, stored_readings
 from corotui.monitor.stability.model import (
     WEEK,
     Disturbance,
@@ -20,6 +20,7 @@ from corotui.monitor.stability.model import (
     ServiceTransition,
 )
 from corotui.monitor.stability.timeline import Axis, Mark, make_axis, make_timeline
+from tests.support.ring_logs import write
 from tests.support.stability import failed_link, generated_past, paused
 
 NAMES = ("node1", "node2", "node3")
@@ -81,13 +82,6 @@ def test_sixteen_nodes_fit_and_the_disturbed_one_keeps_its_lane(width: int, heig
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
     return Directory.create(tmp_path / "db", "db")
-
-
-def write(directory: Directory, *pasts: RingPast) -> None:
-    """Each past is written by another process."""
-    for past in pasts:
-        with RingHistory(directory) as history:
-            history.write(HistoryEntry(Watched(0, 600), past=past))
 
 
 def test_past_is_stored_once_however_many_monitors_write_it(directory: Directory) -> None:

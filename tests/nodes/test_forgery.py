@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from corotui.cluster.model import Cluster
-from corotui.diagnosis.doctor.causes.quorum import RECENTLY_LOST
+from corotui.diagnosis.doctor.causes.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.gather import gather
 from corotui.directory.directory import Directory

@@ -29,11 +29,11 @@ from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health, ring_document
-from corotui.monitor.history.past import merged_past
 from corotui.monitor.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history, views_of
 from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import loss_events, with_losses
 from corotui.monitor.stability.timeline import Axis, make_axis, make_timeline

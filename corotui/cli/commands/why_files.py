@@ -16,6 +16,7 @@ from corotui.cli.incident_output import (
     select_incident,
 )
 from corotui.cli.output import Output
+from corotui.diagnosis.doctor.kept_causes import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
 from corotui.diagnosis.incidents.index import EventIndex
@@ -43,7 +44,7 @@ def why(args: argparse.Namespace, out: Output) -> int:
     logs = read_logs(args.files, zone, errors)
     at, since = requested_times(args, now, _end_of(logs))
     index = EventIndex(logs)
-    report = analyse_index(index, since)
+    report = with_kept_causes(analyse_index(index, since))
     at = _on_day_of_incident(report.incidents, args.at, now) or at
     paths = [path for path in args.files if Path(path).is_file() or Path(path).is_dir()]  # a pipe can be read only once
     incidents = with_errors_in_files(errors, index, examined_incidents(report, at, args, out), report.changes)

@@ -129,8 +129,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Cluster {{ $labels.cluster }} has lost its token in the last hour.
-          description: A node paused or the network failed. A longer interruption gets a node fenced.
+          summary: Cluster {{ $labels.cluster }} was unstable in the last hour.
+          description: The token or quorum was lost, or a link kept failing. A longer interruption gets a node fenced.
           command: corotui why
 
       # The time of the event decides, so an old fencing does not fire again after a restart of the exporter.

@@ -19,7 +19,6 @@ from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
 from corotui.monitor.stability.model import DisturbanceKind, Stability
-from corotui.monitor.stability.readings import highest
 from corotui.monitor.tools import ring_sequence
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -48,7 +47,7 @@ _METRICS: Final = {
     "node_members": ("Number of members in the node's partition.", "node"),
     "node_ring_sequence": ("Sequence number of the node's ring ID; increases with each new membership.", "node"),
     "retransmits": ("Messages retransmitted since corosync started on the node.", "node"),
-    "unstable": ("Whether the token was lost in the last hour without planned work.", ""),
+    "unstable": ("Whether the last hour had an unplanned loss of the token or of quorum, or repeated failures.", ""),
     "disturbances": ("Number of unplanned disturbances of the ring in the last hour, by kind.", "kind"),
     "observed_seconds": ("The part of the last hour for which corosync's log is known.", ""),
     "token_timeout_seconds": ("The token timeout that the nodes are running with.", ""),
@@ -189,9 +188,9 @@ def _quorum_samples(ring: Ring) -> Iterator[Sample]:
 def _stability_samples(stability: Stability) -> Iterator[Sample]:
     yield "token_timeout_seconds", stability.timers.timeout, ()
     yield "observed_seconds", sum(period.until - period.since for period in stability.observed), ()
-    yield "token_wait_seconds", highest((stability.longest_sampled, *(item.seconds for item in stability.waits))), ()
-    if stability.observed or stability.losses:
-        yield "unstable", bool(stability.losses), ()
+    yield "token_wait_seconds", stability.longest_wait_seconds, ()
+    if stability.observed or stability.is_unstable:
+        yield "unstable", stability.is_unstable, ()
         for kind in DisturbanceKind:
             yield "disturbances", len(stability.unplanned(kind)), (kind,)
 

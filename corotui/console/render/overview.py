@@ -25,6 +25,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
@@ -66,8 +67,10 @@ def render_problems(
     rows += causes or _render_findings(ring, context, most)
     if are_services_unread(ring) and ring.any_reachable:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
-    if not rows and ring.stability is not None and ring.stability.losses:
-        rows += context.text(describe_margin(ring.stability), style="needs", first=mark("needs"))
+    if not rows and ring.stability is not None and ring.stability.is_unstable:
+        is_only_token = ring.stability.losses and not ring.stability.unplanned(DisturbanceKind.QUORUM_LOST)
+        text = describe_margin(ring.stability) if is_only_token else describe_counts(ring.stability)
+        rows += context.text(text, style="needs", first=mark("needs"))
     if not rows and not overview.troubles:
         rows += context.text("Nothing has failed.", first=mark("done"))
     return rows
@@ -135,7 +138,7 @@ def render_stability(ring: Ring, context: RenderContext) -> list[Row]:
     stability = ring.stability
     if stability is None or not any(view.running for view in ring.nodes):
         return []
-    style: StyleName = "needs" if stability.losses else ""
+    style: StyleName = "needs" if stability.is_unstable else ""
     margin = describe_margin(stability)
     return [*context.text(describe_counts(stability), style=style), *(context.text(margin) if margin else ())]
 

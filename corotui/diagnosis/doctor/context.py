@@ -7,8 +7,8 @@ options set to their defaults and options that corosync does not read are ignore
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import field, replace
 from datetime import datetime
 from typing import TypeVar
 
@@ -27,10 +27,14 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.running_conf import has_complete_cmap
+from corotui.monitor.stability.assessment import stability_of
+from corotui.monitor.stability.model import RingPast
+from corotui.monitor.stability.ring_log import NodeLog, journal_log
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import File, Interface, IpAddress
+from corotui.stack.logs.formats import parse_line
 from corotui.stack.replication.stored import StoredData, UnreadData
 
 
@@ -198,11 +202,15 @@ class DiagnosisContext:
 
 
 def build_context(
-    cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes | None, ssh_optional: Sequence[str] = ()
+    cluster: Cluster,
+    nodes: Sequence[NodeEvidence],
+    conf: bytes | None,
+    ssh_optional: Sequence[str] = (),
+    stored: RingPast | None = None,
 ) -> DiagnosisContext:
     """Compare the evidence from all nodes, once for all checks. `conf` is the cluster directory's corosync.conf.
 
-    The nodes in `ssh_optional` need not be reachable while they are members.
+    The nodes in `ssh_optional` need not be reachable while they are members. `stored` is the history's last hour.
     """
     files = {node.name: node.conf for node in nodes if node.conf is not None}
     release = release_for({node.name: node.facts for node in nodes if node.facts.taken_at}, cluster.install)
@@ -211,6 +219,9 @@ def build_context(
     reference, reference_nodes = choose_reference(conf or None, files, ring.members, release)
     if conf and reference and reference != conf:  # the daemons do not use the directory's votes and links
         ring = merge_views(views, expected_ring(cluster.nodes, reference, release, ssh_optional=ssh_optional))
+    logs = {node.name: log for node in nodes if (log := node.ring_log or _log_of_journal(node))}
+    now = max((view.taken_at for view in views), default=0.0)
+    ring = replace(ring, stability=stability_of(ring, logs, stored or RingPast(), now))
     changes = {data: differences(data, reference, release) for data in set(files.values())} if reference else {}
     reference_summary = summarize(reference, release) if reference is not None else ConfSummary()
     node_ids: dict[str, int] = {}
@@ -234,6 +245,19 @@ def build_context(
         node_ids=node_ids,
         release=release,
     )
+
+
+def _log_of_journal(node: NodeEvidence) -> NodeLog | None:
+    """Older reports have only the journal's last lines, with whole seconds."""
+    lines = list(logged_lines(node.name, node.journal))
+    return journal_log(node.name, lines, node.view.taken_at, node.clock_offset)
+
+
+def logged_lines(node: str, journal: Sequence[str]) -> Iterator[LoggedLine]:
+    """Yield the lines of a journal in the form `short-iso`, with the times of the node's clock."""
+    for line in journal:
+        if (parsed := parse_line(line)) and (at := logged_at(line)):
+            yield LoggedLine(at, node, parsed.text, parsed.program, parsed.pid)
 
 
 def summarise_conf_of(data: bytes, node: NodeEvidence) -> ConfSummary:

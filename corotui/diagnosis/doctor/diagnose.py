@@ -29,6 +29,7 @@ from corotui.diagnosis.doctor.causes import (
     general_checks,
     health,
     host_network,
+    instability,
     latency,
     logged_errors,
     network,
@@ -199,8 +200,8 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     files.pings_outdated,
     _per_node(daemon.log_not_read, lambda node: node.reachable),
     quorum.repeated_restarts,
-    quorum.recently_lost,
-    packets.links_flap,
+    instability.recently_lost,
+    instability.links_flap,
     # What the daemons log, if nothing above accounts for it.
     logged_errors.ongoing_errors,
     logged_errors.recent_errors,

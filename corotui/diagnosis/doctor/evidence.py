@@ -20,6 +20,7 @@ from corotui.monitor.node_report import KnetCounters, NodeReport
 from corotui.monitor.pacemaker.host import PacemakerHost
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.stability.ring_log import NodeLog
 from corotui.stack.facts.daemons import DaemonProcess, Service
 from corotui.stack.facts.model import IpAddress, NodeFacts
 from corotui.stack.pacemaker.cib import Cib
@@ -64,6 +65,8 @@ class NodeEvidence:
     """The corosync daemon processes on the node."""
     journal: tuple[str, ...] = ()
     """The most recent journal lines about corosync, oldest first. Limited to 30 minutes if corosync is running."""
+    ring_log: NodeLog | None = None
+    """What `status` reads about the last hour. None if it was not read, as for an older report."""
     log: tuple[str, ...] = ()
     """The last lines of corosync's log file, oldest first."""
     stack_log: tuple[str, ...] = ()

@@ -43,6 +43,7 @@ from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
 from corotui.monitor.service_probes import try_services
+from corotui.monitor.stability.model import RingPast
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.query import fetch_cib
@@ -96,6 +97,7 @@ async def examine(
     agents: Agents = Agents.FENCE,
     query_qnetd: QnetdQuery | None = None,
     read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
+    stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
     on_gathered: Callable[[], None] = lambda: None,
     sleep: Sleep = asyncio.sleep,
@@ -128,7 +130,7 @@ async def examine(
         wanted = conf
         if is_conf_from_node and any(node.conf not in (None, conf) for node in nodes):
             wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
-        context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional)
+        context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional, stored)
         if not all(node.reachable for node in nodes):
             context = replace(context, history=await asyncio.to_thread(read_history))
         return context, await asyncio.to_thread(diagnose_against, context, baseline)

@@ -12,6 +12,7 @@ from corotui.cluster.subject import Part, Role, Subject, subjects_on
 from corotui.diagnosis.doctor.file_results import LOSS_LEAD, IncidentResults, LoggedFailure
 from corotui.diagnosis.doctor.file_subjects import node_subject, unit_subject
 from corotui.diagnosis.doctor.incident_findings import incident_finding, missing_logs, unread_logs
+from corotui.diagnosis.doctor.kept_causes import with_kept_causes
 from corotui.diagnosis.incidents.advice_text import prevention_text
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS, failed_daemon
@@ -49,7 +50,7 @@ def incident_results(
     if not events.logs:
         return IncidentResults(), [unread_logs("No log could be searched for incidents.")]
     index = EventIndex(events.log_set(None))
-    report = analyse_index(index, None)
+    report = with_kept_causes(analyse_index(index, None))
     missing = missing_logs(replace(report, nodes=tuple(logs for logs in report.nodes if logs.node not in surplus)))
     why = command("corotui", "why", "--from", *(paths if len(paths) <= _MAX_NAMED_FILES else ["FILE..."]))
     failures = [incident for incident in report.incidents if incident_finding(incident).severity is not Severity.INFO]

@@ -30,6 +30,8 @@ from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_
 from corotui.monitor.qdevice import QDEVICE_SECTIONS
 from corotui.monitor.qdevice import parse_report as parse_qdevice
 from corotui.monitor.query import fetch_report, named_views, unreachable_view
+from corotui.monitor.stability.model import RECENT
+from corotui.monitor.stability.ring_log import READ_RECENT, RING_LOG_FUNCTION, NodeLog, parse_ring_log
 from corotui.patterns import regex
 from corotui.setup.network.probing.observe import SizeTrial, try_full_size
 from corotui.ssh.connections import wait_until_done_or_late
@@ -41,6 +43,7 @@ from corotui.ssh.remote_script import (
     FramedScript,
     OutputSection,
     describe_limits,
+    text_of,
 )
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.gather import gather_facts
@@ -195,13 +198,13 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
     """Collect the evidence from one node. The node's view lists the members under the names that this node uses."""
     async with all_or_first_error() as group:
         report_task = group.create_task(fetch_report(shell))
-        script_task = group.create_task(SCRIPT.run(shell))
+        script_task = group.create_task(_run_script(shell))
         facts = await _facts(shell, names)
         links = _links(facts)
         routes, route_failures = await _routes(shell, links)
     addresses = [address for link in links for address in link]
     report = report_task.result()
-    sections = script_task.result()
+    sections, ring_log = script_task.result()
 
     def section(name: str) -> OutputSection:
         return sections.get(name, MISSING_SECTION)
@@ -218,6 +221,7 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         unit=facts.corosync.service,
         processes=processes,
         journal=daemon_log(section("journal")),
+        ring_log=ring_log,
         log=daemon_log(section("log")),
         stack_log=log_lines(section("stack-log")),
         loaded=parse_loaded_files(sections),
@@ -240,6 +244,13 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         hung=tuple(dict.fromkeys((*facts.hung, *hung, *route_failures))),
         left_out=(*facts.left_out, *left_out),
     )
+
+
+async def _run_script(shell: Shell) -> tuple[Mapping[str, OutputSection], NodeLog | None]:
+    """The ring's log is the last section, so that its reading of the node's clock is close to the response."""
+    began = time.time()
+    sections = await SCRIPT.run(shell)
+    return sections, parse_ring_log(shell.node, text_of(sections, "ring-log"), RECENT, began, time.time())
 
 
 async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
@@ -335,6 +346,7 @@ stack_log() {
     newest_entries 200 limit 5 journalctl -q --no-pager -o short-iso --since=-30min $tags $users $levels \
         + SYSLOG_IDENTIFIER=pacemaker-schedulerd $users + _TRANSPORT=kernel $levels
 }
+if_journal_responds() { journal_responds || return 125; "$@"; }
 directories() {
     # corosync opens the log file even if to_logfile is off.
     log_directory= written=
@@ -397,7 +409,9 @@ section log-refused printf %s "$refused"
     + LISTENERS_SECTION
     + LOADED_SECTION
     + NETWORK_SECTIONS
-    + QDEVICE_SECTIONS,
+    + QDEVICE_SECTIONS
+    + RING_LOG_FUNCTION
+    + f"section ring-log if_journal_responds {READ_RECENT}\n",
     name="evidence",
 )
 _ROUTES = rb"""shift

@@ -9,9 +9,10 @@ from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
-from corotui.cluster.subject import Part, subjects_on
 from corotui.diagnosis.doctor.assessment import explains
-from corotui.diagnosis.doctor.causes.quorum import MANY_LOSSES, RECENTLY_LOST, RESTARTS
+from corotui.diagnosis.doctor.causes.instability import RECENTLY_LOST
+from corotui.diagnosis.doctor.causes.quorum import RESTARTS
+from corotui.diagnosis.doctor.kept_causes import failed_subjects
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.symptoms import DAEMON_CODES
 from corotui.diagnosis.incidents.change_text import error_text
@@ -25,6 +26,8 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
 )
 from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
+from corotui.monitor.stability.flapping import MANY_FAILURES
+from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
 from corotui.stack.logs.kinds import LogKind
 
 INCIDENT: Final = "incident"
@@ -33,7 +36,6 @@ LOGS_MISSING: Final = "logs-missing"
 """Finding code for logs that were needed but are not available."""
 RECENT: Final = 24 * 3600
 """The age in seconds up to which the doctor mentions an incident."""
-_LOSS_PERIOD = 1800  # seconds of the journal in which the doctor counts a node's losses
 _MAX_LISTED = 5
 _STOPS = (
     IncidentKind.PLANNED_STOP,
@@ -47,17 +49,6 @@ _RESETS = (
     IncidentKind.WATCHDOG_RESET,
     IncidentKind.UNEXPECTED_REBOOT,
 )
-_PARTS = {
-    **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
-    **dict.fromkeys((TriggerKind.PACKETS_REJECTED, TriggerKind.RECEIVE_FAILED), Part.DELIVERY),
-    **dict.fromkeys((TriggerKind.UNREACHABLE, TriggerKind.PAUSE_OR_NETWORK, TriggerKind.UNKNOWN), Part.MEMBERSHIP),
-    **dict.fromkeys((TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE), Part.COROSYNC),
-    TriggerKind.SILENT: Part.MACHINE,
-    TriggerKind.PAUSE: Part.SCHEDULING,
-    TriggerKind.QDEVICE_LOST: Part.DEVICE_VOTE,
-    TriggerKind.VOTES_LOST: Part.QUORUM,
-}
-"""The part whose failure the logs show. Only a finding that breaks this part can be the cause."""
 
 
 def incident_finding(incident: Incident, command: str = "") -> Finding:
@@ -65,6 +56,8 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
 
     `command` is the command that explains the incident, by default for the cluster directory.
     """
+    kept = incident.diagnosis
+    is_certain = kept.is_certain if kept and kept.is_trigger else incident.trigger.confidence is Confidence.CERTAIN
     command = f"{command or 'corotui why'} --at '{format_datetime(incident.start)}'"
     facts = [
         *map(error_text, incident.errors[:1]),
@@ -79,7 +72,7 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
         why=cause_text(incident),
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
-        certain=incident.trigger.confidence is Confidence.CERTAIN,
+        certain=is_certain,
     )
 
 
@@ -119,7 +112,7 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
 
 def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Sequence[Finding]) -> bool:
     """True if nothing has happened to the incident's nodes since, and a current finding explains it."""
-    if any(_latest(incidents, node) is not incident for node in incident.nodes) or incident.trigger.kind not in _PARTS:
+    if any(_latest(incidents, node) is not incident for node in incident.nodes) or not failed_subjects(incident):
         return False
     if incident.kind in _RESETS and incident.has_rejoined:
         return False
@@ -128,14 +121,9 @@ def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Seque
 
 
 def _onset_finding(incident: Incident) -> Finding:
-    nodes = (incident.trigger.node,) if incident.trigger.node else incident.nodes
-    part = _PARTS[incident.trigger.kind]
-    witnesses = sorted({entry.event.node for entry in incident.timeline})
-    if part is Part.DELIVERY and len(witnesses) == 2:  # the logs of two nodes cannot show which end has failed
-        nodes = tuple(witnesses)
     # The problem that explains the incident outranks the cause that the logs suggest.
     what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
-    return replace(incident_finding(incident), what=what, why="", about=subjects_on(nodes or ("",), part))
+    return replace(incident_finding(incident), what=what, why="", about=failed_subjects(incident))
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:
@@ -145,7 +133,7 @@ def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) 
         for incident in incidents
         if incident.trigger.kind in (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED)
         for fencing in incident.fencings
-        if fencing.outcome is FenceOutcome.SUCCEEDED and fencing.at >= now - _LOSS_PERIOD
+        if fencing.outcome is FenceOutcome.SUCCEEDED and fencing.at >= now - LOSS_PERIOD
     )
     return {node for node, count in targets.items() if count > 1}
 
@@ -153,7 +141,7 @@ def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) 
 def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
     """Yield the findings. A node's recent losses become a note about the test if completed tests caused all of them."""
     for finding in findings:
-        losses = [item for item in incidents if finding.node in item.nodes and item.end >= now - _LOSS_PERIOD]
+        losses = [item for item in incidents if finding.node in item.nodes and item.end >= now - LOSS_PERIOD]
         failures = [item for item in losses if _is_failure(item)]
         tests = [item for item in losses if item.is_completed_test and item.fencings]
         if finding.code != RECENTLY_LOST or not tests:
@@ -161,7 +149,7 @@ def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Inci
         elif not failures:
             yield incident_finding(tests[-1])
         else:
-            yield finding if len(failures) >= MANY_LOSSES else replace(finding, severity=Severity.INFO)
+            yield finding if len(failures) >= MANY_FAILURES else replace(finding, severity=Severity.INFO)
 
 
 def _is_reported(incident: Incident, finding: Finding) -> bool:
@@ -200,7 +188,7 @@ def _recent_finding(recent: Sequence[Incident]) -> Finding:
 def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
     if finding.code == RECENTLY_LOST and finding.node:
         loss = _last_loss(finding, incidents)
-        return replace(finding, why=trigger_text(loss.trigger)) if loss else finding
+        return replace(finding, why=cause_text(loss)) if loss else finding
     if finding.code != "daemon-stopped":
         return finding
     nodes = [finding.node] if finding.node else [remedy.node for remedy in finding.remedies if remedy.node]

@@ -15,7 +15,7 @@ from corotui.cluster.text import parse_int
 from corotui.conf.document import parse
 from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.archives import ArchivedNode
-from corotui.diagnosis.doctor.context import choose_reference, differences, logged_at
+from corotui.diagnosis.doctor.context import choose_reference, differences, logged_lines
 from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.incident_findings import incident_finding
 from corotui.diagnosis.incidents.cluster_events import fenced_departures
@@ -27,11 +27,10 @@ from corotui.monitor.history.replay import replay
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LoggedLine, NodeView, RingEvent
+from corotui.monitor.model import NodeView, RingEvent
 from corotui.monitor.node_report import parse_report
 from corotui.monitor.query import named_views
 from corotui.setup.prerequisites.corosync import conf_diagnostics
-from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.summary import LoggedMessage, summarize_log
 from corotui.stack.messages import explain_line
 
@@ -209,14 +208,8 @@ def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Se
         for number, name in names.items()
     ]
     expected = ExpectedRing(members, names)
-    lines = {node: list(_logged_lines(node, log)) for node, log in logs.items()}
+    lines = {node: list(logged_lines(node, log)) for node, log in logs.items()}
     return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
-
-
-def _logged_lines(node: str, log: Sequence[str]) -> Iterator[LoggedLine]:
-    for line in log:
-        if parsed := parse_line(line):
-            yield LoggedLine(logged_at(line), node, parsed.text, parsed.program)
 
 
 def _last_shutdown(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:

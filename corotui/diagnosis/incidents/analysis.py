@@ -114,6 +114,7 @@ def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
         since=since,
         link_failures=find_link_failures(index, episodes, since),
         changes=tuple(changes),
+        fix_notes=tuple(index.find((LogKind.COROTUI_FIX,))),
     )
 
 
@@ -127,7 +128,7 @@ def _drafts(index: EventIndex, episodes: Sequence[Episode]) -> list[_Draft]:
         loss = Loss(index, episode, find_fencings(index, episode), earliest)
         trigger = find_trigger(loss)
         fencings = [fencing for fencing in loss.fencings if not _is_formality(fencing, trigger)]
-        failures = list(episode_failures(episode, trigger, fencings, loss.lost_nodes))
+        failures = list(episode_failures(index, episode, trigger, fencings, loss.lost_nodes))
         trigger = attribute_episode(loss, trigger, previous.first if previous else -inf)
         reacted = _end_of_reaction(index, episode.first, episode.last)
         drafts.append(_Draft(episode, trigger, fencings, loss.lost_nodes, earliest, reacted, failures))

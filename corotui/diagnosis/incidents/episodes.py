@@ -326,6 +326,8 @@ class _Sweep:
                 continue
             if self._is_independent_of_stop(episode, signal, event) or _is_fenced_for_other_reason(episode, event):
                 continue
+            if self._is_loss_of_other(episode, event):
+                continue
             if signal is Signal.RESOURCE and self._is_separate_failure(episode, event):
                 continue
             if signal is Signal.RESOURCE and self._shares_failure(episode, event):
@@ -340,6 +342,15 @@ class _Sweep:
             if event.at - (episode.last if is_related else episode.last_change) <= QUIET:
                 return episode
         return None
+
+    def _is_loss_of_other(self, episode: Episode, event: LogEvent) -> bool:
+        """True if the ring has recovered from the episode, and then loses its token because of another node."""
+        if event.kind is not LogKind.TOKEN_LOST or episode.signals[0][1].kind is not LogKind.TOKEN_LOST:
+            return False
+        if any(kind is _Pending.REJOIN for kind, _ in episode.pending) or episode.of(Signal.FENCE):
+            return False
+        suspects = {self._index.token_suspect(loss) for loss in (episode.signals[0][1], event)}
+        return len(suspects - {""}) == 2
 
     def _lacks_membership(self, episode: Episode) -> bool:
         """True if the logs show only a lost token, and not who left. People shorten logs."""

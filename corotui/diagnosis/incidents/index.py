@@ -6,6 +6,7 @@ from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from functools import cached_property
 from math import inf
 from operator import attrgetter
 
@@ -15,6 +16,9 @@ from corotui.diagnosis.incidents.coverage import MANAGER_PROGRAMS, LogCoverage
 from corotui.diagnosis.incidents.names import NodeNames
 from corotui.diagnosis.incidents.resources import new_failures, resource_types
 from corotui.diagnosis.incidents.transitions import first_transitions
+from corotui.monitor.stability.disturbances import token_losses
+from corotui.monitor.stability.lines import RingLines, RingSetup
+from corotui.monitor.stability.model import Disturbance
 from corotui.stack.logs.event_text import name_of_id
 from corotui.stack.logs.fence_history import HISTORY_PROGRAM
 from corotui.stack.logs.kinds import LogKind
@@ -153,6 +157,19 @@ class EventIndex:
         first = bisect_left(self.reboots, start, key=TIME)
         last = bisect_right(self.reboots, end, key=TIME)
         return [reboot for reboot in self.reboots[first:last] if node in ("", reboot.node)]
+
+    @cached_property
+    def _token_losses(self) -> list[Disturbance]:
+        links = frozenset(self.links or {0})
+        return token_losses(RingLines(self.events, RingSetup(self.names.by_id, links=links)))
+
+    def token_suspect(self, loss: LogEvent) -> str:
+        """Return the one node to which the monitor attributes the lost token of a line, or ""."""
+        position = bisect_right(self._token_losses, loss.at, key=TIME)
+        if loss.kind is not LogKind.TOKEN_LOST or not position:
+            return ""
+        node = self._token_losses[position - 1].node
+        return node if node in self.nodes else ""
 
     def is_new_failure(self, event: LogEvent) -> bool:
         """True if the event is the first report of a resource's failure."""

@@ -24,6 +24,9 @@ _SIMULTANEOUS = 2.5  # seconds within which the running nodes lose the token
 def infer_trigger(loss: Loss, node: str) -> Trigger:
     """Return the trigger for a node whose log names no cause."""
     losses = loss.episode.of(Signal.LOSS)
+    # The node that loses packets may stay a member, while another one is left out.
+    if node and loss.token_suspect and loss.signs_of_life(node) and loss.signs_of_life(loss.token_suspect):
+        node = loss.token_suspect
     at = min([loss.noticed, *(event.at for event in loss.first_symptoms())])
     signs = loss.signs_of_life(node) if node else losses
     has_lost_peers = any(event.kind is not LogKind.QUORUM_LOST for event in signs) and _is_in_time(loss, signs)

@@ -54,6 +54,12 @@ class Loss:
         return max([event.seconds or 0.0 for event in self.episode.of(Signal.LOSS)], default=0.0)
 
     @cached_property
+    def token_suspect(self) -> str:
+        """The node whose pause or failed links cost the token first, or "". Another node may have left for that."""
+        losses = [event for event in self.episode.of(Signal.LOSS) if event.kind is LogKind.TOKEN_LOST]
+        return self.index.token_suspect(losses[0]) if losses else ""
+
+    @cached_property
     def lost_nodes(self) -> list[str]:
         """The nodes that left the cluster, as far as the logs tell the lost side from the remaining side."""
         changes = [event for event in self.episode.of(Signal.LOSS) if self.index.names.left(event)]

@@ -487,6 +487,27 @@ class Unknown:
 
 
 @dataclass(frozen=True, slots=True)
+class KeptCause:
+    """A problem that the doctor diagnosed while it lasted. The history or a note on the nodes has kept it."""
+
+    code: str
+    """The code of the finding."""
+    title: str
+    nodes: tuple[str, ...]
+    at: float
+    """When it was diagnosed."""
+    is_certain: bool
+    proof: str = ""
+    """The doctor's first piece of evidence."""
+    fix: str = ""
+    """The fix that corotui has run, if any."""
+    fixed_by: str = ""
+    fixed_at: float | None = None
+    is_trigger: bool = False
+    """True if it explains the trigger. Otherwise it explains only why the node stayed away."""
+
+
+@dataclass(frozen=True, slots=True)
 class Incident:
     """One trigger and its consequences."""
 
@@ -513,6 +534,8 @@ class Incident:
     """The position in the report, counted from 1."""
     activity: tuple[Observation, ...] = ()
     """What the machines were doing during a token loss or a timeout."""
+    diagnosis: KeptCause | None = None
+    """What the doctor found at the time. It outranks what the logs suggest."""
 
     @property
     def result_at(self) -> float:
@@ -597,6 +620,8 @@ class IncidentReport:
     changes: tuple[LoggedChange, ...] = ()
     """All changes in the logs, oldest first."""
     unread: tuple[UnreadRecord, ...] = ()
+    fix_notes: tuple[LogEvent, ...] = ()
+    """The lines in which corotui has noted its fixes."""
 
     def updated(self, incidents: Iterable[Incident]) -> IncidentReport:
         """Return the report with new versions of some incidents."""

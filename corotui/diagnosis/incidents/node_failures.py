@@ -9,7 +9,7 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.episodes import QUIET, Episode
 from corotui.diagnosis.incidents.fencing import BEGINNINGS
-from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Trigger, TriggerKind
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -48,7 +48,7 @@ class NodeFailure:
 
 
 def episode_failures(
-    episode: Episode, trigger: Trigger, fencings: Sequence[Fencing], lost_nodes: Sequence[str]
+    index: EventIndex, episode: Episode, trigger: Trigger, fencings: Sequence[Fencing], lost_nodes: Sequence[str]
 ) -> Iterator[NodeFailure]:
     """Yield a failure for each node that an episode lost or reset."""
     resets = _first_resets(episode, fencings)
@@ -63,6 +63,7 @@ def episode_failures(
         own = [fencing.evidence[0] for fencing in fencings if fencing.target == node]
         if own and own[0].kind in BEGINNINGS and trigger.kind in _LOCAL_TRIGGERS:
             failure = replace(failure, noticed=own[0].at, earliest=own[0].at, evidence=(own[0],))
+        failure = replace(failure, earliest=_last_sign_of_service(index, node, failure.earliest))
         if node in resets:
             down_at, proof = resets[node]
             failure = replace(
@@ -76,6 +77,21 @@ def episode_failures(
             returned = episode.rejoins[0].at
             failure = replace(failure, returned=returned, until=min(failure.until, returned))
         yield failure
+
+
+def _last_sign_of_service(index: EventIndex, node: str, at: float | None) -> float | None:
+    """Return `at`, unless the node had been away before. It may have failed while no other node was running."""
+    if at is None:
+        return None
+    reboot = next(iter(index.reboots_between(at, inf, node)), None)
+    last_line = None if reboot is None else reboot.last_line
+    if last_line is not None and last_line >= at:
+        return at
+    lists = (index.latest((LogKind.MEMBERS,), other, at) for other in index.nodes if other != node)
+    newest = max(filter(None, lists), key=TIME, default=None)
+    if newest is None or not newest.members or node not in index.names.by_id.values():
+        return at
+    return at if node in map(index.names.of_id, newest.members) else last_line
 
 
 def _first_resets(episode: Episode, fencings: Sequence[Fencing]) -> dict[str, tuple[float, LogEvent]]:

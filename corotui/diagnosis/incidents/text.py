@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.phrasing import excerpt, format_count, format_list
+from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_list
 from corotui.cluster.short_names import table_labels
 from corotui.diagnosis.incidents.advice_text import prevention_text, unknown_text
 from corotui.diagnosis.incidents.change_text import causes_text, dated_change_text, error_text
@@ -26,6 +26,7 @@ from corotui.diagnosis.incidents.model import (
     Fencing,
     Incident,
     IncidentKind,
+    KeptCause,
     LoggedChangeKind,
     Promotion,
     SplitSide,
@@ -154,6 +155,7 @@ _EXECUTIONS = (LogKind.FENCE_DEVICE_RESULT, LogKind.SBD_MESSAGE_RECEIVED)
 _AFTER_COMMAND = (TriggerKind.NETWORK, TriggerKind.SCHEDULED, TriggerKind.PACKAGE)
 _DAEMON_NAMES = {"pacemaker": "Pacemaker"}
 _MAX_QUOTE = 200
+_MAX_SHORT_CAUSE = 70
 
 
 def list_headlines(incidents: Sequence[Incident]) -> list[str]:
@@ -238,7 +240,27 @@ def _promotion_text(promotion: Promotion) -> str:
 
 
 def cause_text(incident: Incident) -> str:
-    """Describe the trigger, and the change that led to it."""
+    """Describe the trigger, the change that led to it, and what the doctor found at the time."""
+    kept = incident.diagnosis
+    if kept is None:
+        return _logged_cause_text(incident)
+    if kept.is_trigger:
+        request = _request_text(incident.trigger).strip()
+        return " ".join(filter(None, (_kept_cause_text(kept), request)))
+    return f"{_logged_cause_text(incident)} {_kept_cause_text(kept)}"
+
+
+def _kept_cause_text(kept: KeptCause) -> str:
+    verb = "found" if kept.is_certain else "suspected"
+    sentences = [f"{kept.title}. The doctor {verb} that at {format_clock(kept.at)}."]
+    if kept.proof:
+        sentences.append(f"Its evidence: {kept.proof.removesuffix('.')}.")
+    if kept.fixed_at is not None:
+        sentences.append(f'At {format_clock(kept.fixed_at)}, {kept.fixed_by} ran the fix "{kept.fix}".')
+    return " ".join(sentences)
+
+
+def _logged_cause_text(incident: Incident) -> str:
     trigger = incident.trigger
     outcome = _other_failure_text(incident)
     sentence = trigger_text(trigger)
@@ -310,6 +332,10 @@ def _request_text(trigger: Trigger) -> str:
 def short_cause(incident: Incident) -> str:
     """Return the cause in a few words, for a list of incidents."""
     trigger = incident.trigger
+    if incident.diagnosis is not None and incident.diagnosis.is_trigger:
+        title = excerpt(incident.diagnosis.title, _MAX_SHORT_CAUSE)
+        title = f"t{title[1:]}" if title.startswith("The ") else title
+        return title if incident.diagnosis.is_certain else f"probably: {title}"
     if incident.has_failed_to_restart:
         return "failed to start after a stop"
     user = "corotui" if _is_by_corotui(trigger) else trigger.user
@@ -375,6 +401,8 @@ def _failure(trigger: Trigger) -> str:
 
 def _deliberate_action(trigger: Trigger) -> str:
     if trigger.kind is TriggerKind.FENCE_REQUEST:
+        if trigger.action == "confirm" and _is_by_corotui(trigger):
+            return f"{trigger.user} declared {trigger.node} dead with corotui"
         if trigger.action == "confirm":
             return f"An administrator confirmed that {trigger.node} was down"
         return f"{trigger.subject or 'An administrator or a script'} requested the fencing of {trigger.node}"

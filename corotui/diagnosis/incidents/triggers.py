@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from corotui.diagnosis.incidents import commands
+from corotui.diagnosis.incidents.changes import corotui_change
 from corotui.diagnosis.incidents.coverage import Topic
 from corotui.diagnosis.incidents.episodes import QUIET, SELF_RESET_KINDS, Signal
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
@@ -48,6 +49,8 @@ def _deliberate_fencing(loss: Loss) -> Trigger | None:
     is_requested = fencing.requested_by not in ("", "dlm_controld") or _REQUEST_REASON.search(fencing.reason)
     if not (is_by_hand or is_requested or first.kind is LogKind.SBD_MESSAGE_SENT):
         return None
+    if command is None and fencing.method is FenceMethod.MANUAL:
+        command = corotui_change(loss.index, first.node, first.at)
     return Trigger(
         TriggerKind.FENCE_REQUEST,
         fencing.target,
@@ -160,10 +163,7 @@ def _cut_off_witnesses(loss: Loss, suspects: Sequence[str]) -> list[str]:
 def _token_suspects(loss: Loss) -> list[str]:
     """Return the node that explains a token loss from which all members recovered."""
     paused = [node for node in loss.index.nodes if loss.pause(node)]
-    links = [event for event in loss.find("", LogKind.LINK_DOWN, after=5) if event.node_id in loss.index.names.by_id]
-    pairs = {frozenset((event.node, loss.index.names.of_id(event.node_id or 0))) for event in links}
-    common = frozenset.intersection(*pairs) if pairs else frozenset()
-    return paused or (list(common) if len(common) == 1 else [])
+    return paused or ([loss.token_suspect] if loss.token_suspect else [])
 
 
 def _kernel_failure(loss: Loss, node: str) -> Trigger | None:

@@ -24,7 +24,7 @@ from corotui.errors import CorotuiError
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.query import query_ring
 from corotui.monitor.stability.assessment import query_stability
-from corotui.monitor.stability.model import WEEK
+from corotui.monitor.stability.model import WEEK, RingPast
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
@@ -66,11 +66,12 @@ async def gather_review(
     report: EventSink = ignore_event,
     *,
     ssh_optional: Sequence[str] = (),
+    stored: RingPast | None = None,
 ) -> tuple[ReviewEvidence, dict[SingleFailure, Simulation | None]]:
     """Return the evidence, and each single failure with Pacemaker's reaction. Nodes that fail are left out."""
     expected = expected_ring(nodes, conf, release, ssh_optional=ssh_optional)
     ring = await query_ring(shells, expected)
-    ring = replace(ring, stability=await query_stability(shells, ring, WEEK))
+    ring = replace(ring, stability=await query_stability(shells, ring, WEEK, stored or RingPast()))
     # Without root, the scripts would see no layer at all, which must not look like a cluster without fencing.
     stack = await fetch_stack(shells.for_nodes(name for name in facts if facts[name].root))
     running = next((view.settings for view in ring.nodes if view.name in ring.members and view.settings), {})

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import json
-from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import astuple, fields, replace
+from dataclasses import astuple, fields
 from operator import attrgetter
 from typing import Final
 
 from corotui.directory.database import Packed, StateDatabase, unpack
 from corotui.monitor.json_form import from_json_form, to_json_form
+from corotui.monitor.stability.merging import SAME_TIME, is_open, merged_disturbances, merged_intervals
 from corotui.monitor.stability.model import (
     WEEK,
     Disturbance,
-    DisturbanceKind,
+    Interval,
+    IntervalKind,
     NodeLoad,
     Period,
     RingPast,
@@ -37,65 +38,21 @@ TABLES: Final = (
     CREATE INDEX service_change_at ON service_change (at);
     """,
 )
+INTERVAL_TABLES: Final = (
+    """
+    CREATE TABLE interval (
+        id INTEGER PRIMARY KEY, kind TEXT NOT NULL, nodes TEXT NOT NULL, since REAL NOT NULL, until REAL NOT NULL,
+        link INTEGER, ring INTEGER, has_onset INTEGER NOT NULL, has_ended INTEGER NOT NULL
+    ) STRICT;
+    CREATE INDEX interval_until ON interval (until);
+    """,
+)
 _READINGS_KEPT = WEEK + 86400  # seconds
 _KEPT = 400 * 86400  # seconds
+_MAX_INTERVALS = 200_000  # about 20 MB
 _MAX_ROWS = 20_000  # of one kind that are read for a timeline; the newest are kept
-_SAME = 1.5  # seconds by which two reads date one disturbance differently, if a clock is wrong
-_PROVISIONAL = (DisturbanceKind.TOKEN_LATE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.RETRANSMITS)
-"""What may turn out to be a part of something else when more lines are read."""
 _AT = attrgetter("at")
 _FIGURES = attrgetter(*(figure.name for figure in fields(NodeLoad)))
-
-
-def merged_disturbances(earlier: Sequence[Disturbance], fresh: RingPast) -> tuple[Disturbance, ...]:
-    """Return an earlier result, corrected by a fresh one. A reboot can have erased the lines of the earlier one."""
-    found = list(fresh.disturbances)
-    unmatched = set(range(len(found)))
-    observed = fresh.ring_observed
-    kept = []
-    for item in earlier:
-        position = _match(item, fresh.disturbances, unmatched)
-        if position is not None:
-            unmatched.remove(position)
-            if item.nodes and not found[position].nodes:
-                found[position] = item
-        elif item.kind not in _PROVISIONAL or not any(part.since <= item.at <= part.until for part in observed):
-            kept.append(_closed(item, observed))
-    return tuple(sorted((*kept, *found), key=_AT))
-
-
-def _match(item: Disturbance, others: Sequence[Disturbance], unmatched: set[int]) -> int | None:
-    for position in range(bisect_left(others, item.at - _SAME, key=_AT), len(others)):
-        other = others[position]
-        if other.at > item.at + _SAME:
-            break
-        is_about_node = item.kind in (DisturbanceKind.PAUSE, DisturbanceKind.ABSENCE)
-        if position in unmatched and other.kind is item.kind and (other.nodes == item.nodes or not is_about_node):
-            return position
-    return None
-
-
-def _is_open(item: Disturbance) -> bool:
-    return item.seconds is None and item.kind is not DisturbanceKind.TOKEN_LOST
-
-
-def _closed(item: Disturbance, observed: Sequence[Period]) -> Disturbance:
-    """If no log shows the end of an absence or a link failure any more, it ended before the logs begin."""
-    later = [part.since for part in observed if part.since > item.at]
-    return replace(item, seconds=later[0] - item.at) if _is_open(item) and later else item
-
-
-def merged_past(stored: RingPast, live: RingPast) -> RingPast:
-    """Return the stored past with what monitoring or a read of the logs knows. Pure."""
-    nodes = dict.fromkeys((*stored.observed, *live.observed))
-    return RingPast(
-        merged_disturbances(stored.disturbances, live),
-        {node: united((*stored.observed.get(node, ()), *live.observed.get(node, ()))) for node in nodes},
-        tuple(sorted((*stored.readings, *live.readings), key=_AT)),
-        tuple(sorted(dict.fromkeys((*stored.services, *live.services)), key=_AT)),
-        stored.watched,
-        live.timeout or stored.timeout,
-    )
 
 
 class PastTables:
@@ -103,16 +60,15 @@ class PastTables:
 
     def __init__(self, database: StateDatabase) -> None:
         self._database = database
-        self._written: tuple[Disturbance, ...] | None = None
+        self._written = RingPast()
 
-    @property
-    def _exist(self) -> bool:
+    def _has(self, table: str) -> bool:
         """False in a file that only earlier releases have written."""
-        return self._database.execute("SELECT 1 FROM sqlite_master WHERE name = 'reading'").fetchone() is not None
+        return self._database.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (table,)).fetchone() is not None
 
     def read(self, since: float, until: float, step: float) -> RingPast:
         """Return a period, with one reading for each `step` seconds that has the highest values but no loads."""
-        if not self._exist:
+        if not self._has("reading"):
             return RingPast()
         execute = self._database.execute
         observed: dict[str, list[Period]] = defaultdict(list)
@@ -133,7 +89,19 @@ class PastTables:
             tuple(RingReading(*row) for row in readings),
             tuple(sorted((ServiceTransition(*row) for row in (*before, *changes)), key=_AT)),
             timeout=last[0] if last else None,
+            intervals=tuple(item for _, item in self._intervals(since, until)) if self._has("interval") else (),
         )
+
+    def _intervals(self, since: float, until: float) -> Iterator[tuple[int, Interval]]:
+        rows = self._database.execute(
+            "SELECT id, kind, nodes, since, until, link, ring, has_onset, has_ended FROM interval"
+            " WHERE until >= ? AND since <= ? ORDER BY since DESC LIMIT ?",
+            (since, until, _MAX_ROWS),
+        )
+        for number, kind, nodes, began, ended, link, ring, has_onset, has_ended in reversed(rows.fetchall()):
+            with suppress(ValueError):  # a later release may store kinds that this one does not know
+                values = (began, ended, link, ring, bool(has_onset), bool(has_ended))
+                yield number, Interval(IntervalKind(kind), tuple(nodes.split()), *values)
 
     def _disturbances(self, since: float, until: float) -> Iterator[tuple[int, Disturbance]]:
         rows = self._database.execute(
@@ -147,7 +115,7 @@ class PastTables:
 
     def readings(self, since: float, until: float) -> list[RingReading]:
         """Return every reading of a short period, with the nodes' loads."""
-        if not self._exist:
+        if not self._has("reading"):
             return []
         rows = self._database.execute(
             "SELECT at, wait, latency, loads FROM reading WHERE at BETWEEN ? AND ?", (since, until)
@@ -160,8 +128,10 @@ class PastTables:
     def write(self, past: RingPast) -> None:
         """Add what is not stored yet."""
         database = self._database
-        if past.disturbances != self._written:
+        if past.disturbances != self._written.disturbances:
             self._write_disturbances(past)
+        if changed := sorted(set(past.intervals) - set(self._written.intervals), key=attrgetter("since")):
+            self._write_intervals(changed)
         for node, periods in past.observed.items():
             for period in periods:
                 self._write_period(node, period)
@@ -176,18 +146,29 @@ class PastTables:
 
     def mark_written(self, past: RingPast) -> None:
         """Note that the transaction with `write` has been committed."""
-        self._written = past.disturbances
+        self._written = past
 
     def _write_disturbances(self, past: RingPast) -> None:
         times = [*(item.at for item in past.disturbances[:1]), *(part.since for part in past.ring_observed[:1])]
         if not times:
             return
-        stored = {item: number for number, item in self._disturbances(min(times) - _SAME, float("inf"))}
-        for item in merged_disturbances(list(stored), past):
+        since = min(times) - SAME_TIME
+        stored = {item: number for number, item in self._disturbances(since, float("inf"))}
+        intervals = tuple(item for _, item in self._intervals(since, float("inf")))
+        for item in merged_disturbances(RingPast(tuple(stored), intervals=intervals), past):
             if stored.pop(item, None) is None:
-                row = (item.at, None if _is_open(item) else item.at + (item.seconds or 0.0), to_json_form(item))
+                row = (item.at, None if is_open(item) else item.at + (item.seconds or 0.0), to_json_form(item))
                 self._database.execute("INSERT INTO disturbance (at, until, value) VALUES (?, ?, ?)", row)
         self._database.executemany("DELETE FROM disturbance WHERE id = ?", [(number,) for number in stored.values()])
+
+    def _write_intervals(self, changed: Sequence[Interval]) -> None:
+        stored = {item: number for number, item in self._intervals(changed[0].since - SAME_TIME, float("inf"))}
+        for item in merged_intervals(list(stored), changed):
+            if stored.pop(item, None) is None:
+                kind, nodes, *values = astuple(item)
+                row = (kind, " ".join(nodes), *values)
+                self._database.execute("INSERT INTO interval VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?)", row)
+        self._database.executemany("DELETE FROM interval WHERE id = ?", [(number,) for number in stored.values()])
 
     def _write_period(self, node: str, period: Period) -> None:
         touching = "FROM observed WHERE node = ? AND until >= ? AND since <= ?"
@@ -202,5 +183,7 @@ class PastTables:
         """Remove what is too old."""
         self._database.execute("DELETE FROM reading WHERE at < ?", (now - _READINGS_KEPT,))
         self._database.execute("DELETE FROM disturbance WHERE at < ?", (now - _KEPT,))
+        self._database.execute("DELETE FROM interval WHERE until < ?", (now - _KEPT,))
+        self._database.execute("DELETE FROM interval WHERE id <= (SELECT max(id) FROM interval) - ?", (_MAX_INTERVALS,))
         self._database.execute("DELETE FROM observed WHERE until < ?", (now - _KEPT,))
         self._database.execute("DELETE FROM service_change WHERE at < ?", (now - _KEPT,))

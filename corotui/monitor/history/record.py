@@ -30,9 +30,8 @@ from corotui.monitor.history.store import (
 )
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import RingPast
+from corotui.monitor.suspensions import longest_pause
 
-LONGEST_PAUSE: Final = 3.0
-"""Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
 SAMPLE_INTERVAL: Final = 0.7
 """Minimum seconds between two stored samples while the cluster state does not change.
 
@@ -42,14 +41,6 @@ _MAX_PENDING = 5_000  # states and events that are queued while the disk is full
 
 Seen = tuple[float, Ring | RingEvent]
 """A cluster state or an event, with the time at which it was observed."""
-
-
-def longest_pause(interval: float) -> float:
-    """Return how many seconds may pass without a cluster state before monitoring counts as interrupted.
-
-    `interval` is the polling interval in seconds.
-    """
-    return LONGEST_PAUSE + 2 * interval
 
 
 @asynccontextmanager

@@ -29,8 +29,8 @@ from corotui.monitor.event_kinds import DEPARTURES, FROM_LOGS, RETURNS, EventFie
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
+from corotui.monitor.history.past import INTERVAL_TABLES, PastTables
 from corotui.monitor.history.past import TABLES as PAST_TABLES
-from corotui.monitor.history.past import PastTables
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
@@ -251,6 +251,7 @@ _TABLES = {
         """,
     ),
     "stability": PAST_TABLES,
+    "intervals": INTERVAL_TABLES,
 }
 _CLEANUP_INTERVAL = 60.0  # seconds between two rounds of thinning
 _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
@@ -497,6 +498,12 @@ def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
 def stored_past(directory: Directory, since: float, until: float, step: float) -> RingPast:
     """Return what `HistoryReader.past` returns; empty if the history is missing or unreadable."""
     return _read_or(directory, lambda history: history.past(since, until, step), RingPast())
+
+
+def recent_past(directory: Directory, age: float) -> RingPast:
+    """Return the stored past of the last `age` seconds, with one reading for the whole period."""
+    now = time.time()
+    return stored_past(directory, now - age, now, age)
 
 
 def stored_readings(directory: Directory, period: Period) -> list[RingReading]:

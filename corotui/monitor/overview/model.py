@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
-from corotui.monitor.health import HealthKind, HealthProblem, cluster_health
+from corotui.monitor.health import HealthKind, HealthProblem, cluster_health, flapping_now
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind, grid_rows
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode, overview_nodes
@@ -135,7 +135,7 @@ def _troubles(ring: Ring, nodes: Sequence[OverviewNode], rows: Sequence[GridRow]
         general[HealthKind.NOT_READ] = "services are unknown"
     if HealthKind.PMXCFS_FAILED in general:
         general.pop(HealthKind.PMXCFS, None)
-    has_node_trouble = bool(troubles) or not ring.quorate
+    has_node_trouble = bool(troubles) or not ring.quorate or bool(flapping_now(ring))
     troubles += [Trouble(kind, text=text) for kind, text in general.items()]
     troubles += _service_troubles(of_services, rows)
     if summarized and not has_node_trouble and all(item.severity is not Severity.ERROR for item in troubles):
@@ -155,7 +155,9 @@ def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Troubl
             kind = HealthKind.MEMBERSHIP if condition.severity is Severity.ERROR else HealthKind.NODE_OFFLINE
             yield Trouble(kind, names, condition)
     members = [node for node in nodes if node.name in ring.members]
-    if down := {link.link for node in members for link in node.links if link.connected < link.peers}:
+    down = {link.link for node in members for link in node.links if link.connected < link.peers}
+    down -= flapping_now(ring)  # "unstable" stays true between the failures
+    if down:
         yield Trouble(HealthKind.LINK, tuple(map(str, sorted(down))))
     by_template: dict[str, list[str]] = {}
     for node in members:

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from corotui.cluster.events import Purpose
-from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.model import Ring
+from corotui.monitor.stability.coverage import logs_to_journal, observed_runs
 from corotui.monitor.stability.disturbances import find_disturbances
-from corotui.monitor.stability.lines import RingLines, ring_setup
-from corotui.monitor.stability.model import RECENT, Period, RingPast, Stability, clipped, united
+from corotui.monitor.stability.flapping import flapping_links
+from corotui.monitor.stability.intervals import combined, logged_intervals
+from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.merging import merged_past
+from corotui.monitor.stability.model import RECENT, RingPast, Stability, clipped, united
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
+from corotui.monitor.stability.running import ring_setup
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.stack.logs.kinds import LogKind
-
-_SILENT_PRIORITIES = ("warning", "err", "error", "crit", "alert", "emerg")
 
 
 async def read_ring_logs(shells: Shells, age: float, purpose: Purpose = Purpose.WORK) -> dict[str, NodeLog]:
@@ -24,57 +26,44 @@ async def read_ring_logs(shells: Shells, age: float, purpose: Purpose = Purpose.
     return {node: log for node, log in results.ok.items() if log is not None}
 
 
-async def query_stability(shells: Shells, ring: Ring, age: float) -> Stability:
+async def query_stability(shells: Shells, ring: Ring, age: float, stored: RingPast) -> Stability:
     """Read the logs, and return the stability with the past of the last `age` seconds."""
     logs = await read_ring_logs(shells, max(age, RECENT))
-    return assess(ring, logs, await asyncio.to_thread(logged_past, ring, logs), time.time())
+    return await asyncio.to_thread(stability_of, ring, logs, stored, time.time())
 
 
 def logged_past(ring: Ring, logs: Mapping[str, NodeLog]) -> RingPast:
-    """Return the disturbances in the logs, and the periods that the logs cover. Pure."""
-    lines = RingLines(logs.values(), ring_setup(ring))
+    """Return the intervals and the disturbances in the logs, and the periods that the logs cover. Pure."""
+    lines = RingLines((event for log in logs.values() for event in log.events), ring_setup(ring))
     observed = {}
+    of_nodes = []
     for view in ring.nodes:
-        if view.name in logs and _logs_to_journal(view):
-            observed[view.name] = united(_running_periods(lines, logs[view.name], is_running=view.running))
-    return RingPast(find_disturbances(lines), observed, timeout=lines.setup.timers.timeout)
+        if view.name in logs and logs_to_journal(view, logs[view.name]):
+            runs = observed_runs(lines, view, logs[view.name])
+            observed[view.name] = united(run.period for run in runs)
+            of_nodes += [interval for run in runs for interval in logged_intervals(lines, view, run)]
+    intervals = combined(of_nodes)
+    disturbances = find_disturbances(lines, intervals)
+    return RingPast(disturbances, observed, timeout=lines.setup.timers.timeout, intervals=intervals)
 
 
 def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) -> Stability:
     """Return the stability in the hour before `now`. Pure."""
     since = now - RECENT
+    recent = tuple(item for item in past.disturbances if item.at >= since)
     return Stability(
         now,
-        tuple(item for item in past.disturbances if item.at >= since),
+        recent,
         clipped(past.ring_observed, since, now),
         ring_setup(ring).timers,
-        tuple(view.name for view in ring.nodes if view.name not in past.observed),
+        tuple(view.name for view in ring.nodes if view.name not in logs or view.name not in past.observed),
+        flapping_links(recent, now),
         past,
         {node: log.booted_at for node, log in logs.items() if log.booted_at is not None},
         {node: log.ahead for node, log in logs.items()},
     )
 
 
-def _logs_to_journal(view: NodeView) -> bool:
-    """corosync logs a token loss as a notice (totemsrp.c). Its unit usually discards stderr."""
-    is_off = view.settings.get("logging.to_syslog") in ("no", "off")
-    return not is_off and view.settings.get("logging.syslog_priority") not in _SILENT_PRIORITIES
-
-
-def _running_periods(lines: RingLines, log: NodeLog, *, is_running: bool) -> Iterator[Period]:
-    """Yield the periods in which corosync is known to have run. After a crash, that is only until its last line."""
-    events = lines.find(None, log.since, node=log.node)
-    began: float | None = log.since
-    last = log.since
-    for event in events:
-        is_start = event.kind is LogKind.COROSYNC_STARTED
-        if began is not None and is_start:
-            yield Period(began, last)
-        elif began is not None and event.kind is LogKind.COROSYNC_STOPPING:
-            yield Period(began, event.at)
-            began = None
-        if is_start:
-            began = event.at
-        last = event.at
-    if began is not None:
-        yield Period(began, log.until if is_running else last)
+def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:
+    """Return the stability by the logs and the history, which still knows what an unreachable node has logged. Pure."""
+    return assess(ring, logs, merged_past(stored, logged_past(ring, logs)), now)

@@ -7,7 +7,8 @@ from dataclasses import replace
 from math import inf
 
 from corotui.monitor.stability.lines import RingLines
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind
+from corotui.monitor.stability.memberships import quorum_losses, reformings
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval
 from corotui.monitor.stability.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -17,16 +18,21 @@ _SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs
 _BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
 _TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
 _TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
+_COSTING_VOTES = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE)
 _TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
 
 
-def find_disturbances(lines: RingLines) -> tuple[Disturbance, ...]:
+def find_disturbances(lines: RingLines, intervals: Sequence[Interval] = ()) -> tuple[Disturbance, ...]:
     """Return the disturbances, oldest first."""
-    losses = [_loss(lines, group) for group in _loss_groups(lines)]
+    losses = token_losses(lines)
     absences = list(_absences(lines, losses))
     found = [*losses, *_late_tokens(lines, losses), *_pauses(lines), *_link_failures(lines, losses, absences)]
     found += _bursts(lines)
     marked = [replace(item, is_planned=True) if _is_planned(lines, item) else item for item in found]
+    causes = [item for item in (*marked, *absences) if item.kind in _COSTING_VOTES]
+    inquorate = quorum_losses(lines, intervals)
+    marked += [replace(loss, is_planned=_is_planned_quorum_loss(lines, loss, causes)) for loss in inquorate]
+    marked += reformings(lines, losses)
     return tuple(sorted((*marked, *absences), key=lambda item: item.at))
 
 
@@ -47,6 +53,11 @@ def _simultaneous(events: Iterable[LogEvent], seconds: Callable[[float], float])
 
 
 # Tokens
+
+
+def token_losses(lines: RingLines) -> list[Disturbance]:
+    """Return each loss of the token with its suspects, oldest first. The monitor and the incidents both use this."""
+    return [_loss(lines, group) for group in _loss_groups(lines)]
 
 
 def _loss_groups(lines: RingLines) -> list[list[LogEvent]]:
@@ -151,8 +162,14 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
             joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
             absent_until[node] = inf if seconds is None else at + seconds
-            is_planned = is_orderly or _is_tested(lines, at, (node,))
+            is_planned = is_orderly or _was_stopped(lines, node, at) or _is_tested(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
+
+
+def _was_stopped(lines: RingLines, node: str, left_at: float) -> bool:
+    """True if a node was stopped before it cost the token. Its leave message can be lost if all nodes restart."""
+    timeout = lines.timeout(left_at)
+    return bool(lines.find(LogKind.COROSYNC_STOPPING, left_at - 3 * timeout, left_at - timeout, node))
 
 
 def _cut_off_witness(lines: RingLines, memberships: Sequence[LogEvent]) -> tuple[str, ...]:
@@ -229,6 +246,14 @@ def _is_planned(lines: RingLines, item: Disturbance) -> bool:
     if item.kind is not DisturbanceKind.TOKEN_LOST and any(test.action == "link" for test in tests):
         return True
     return _is_tested(lines, item.at, item.nodes)
+
+
+def _is_planned_quorum_loss(lines: RingLines, loss: Disturbance, causes: Sequence[Disturbance]) -> bool:
+    since = loss.at - 3 * lines.timeout(loss.at)
+    near = [item for item in causes if since <= item.at <= loss.at + _SLACK]
+    if near:
+        return all(item.is_planned for item in near)
+    return _is_planned(lines, replace(loss, nodes=()))
 
 
 def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:

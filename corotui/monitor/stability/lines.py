@@ -8,15 +8,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 from math import inf
 from operator import attrgetter
+from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
-from corotui.cluster.text import parse_int
-from corotui.monitor.links import link_states, running_timer
-from corotui.monitor.model import LinkEnds, NodeView, Ring
 from corotui.monitor.stability.model import USUAL_TIMEOUT, TokenTimers
-from corotui.monitor.stability.ring_log import NodeLog
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
+
+if TYPE_CHECKING:
+    from corotui.monitor.model import LinkEnds
 
 _NEAR = 90.0  # seconds around a loss for which its timeout is assumed
 _AT = attrgetter("at")
@@ -33,36 +33,13 @@ class RingSetup:
     """The paths that are down now."""
 
 
-def ring_setup(ring: Ring) -> RingSetup:
-    """Return the node names, the timers and the links of a cluster state."""
-    names = dict(ring.expected.names) if ring.expected else {}
-    names |= {view.node_id: view.name for view in ring.nodes if view.node_id is not None}
-    timers = max(map(token_timers, ring.nodes), key=lambda item: item.timeout or 0.0, default=TokenTimers())
-    links = frozenset(link.link for view in ring.nodes for link in view.links)
-    down = frozenset(ends for ends, is_up in link_states(ring.nodes).items() if not is_up)
-    return RingSetup(names, timers, links or frozenset({0}), down)
-
-
-def token_timers(view: NodeView) -> TokenTimers:
-    """Return the timers of a node's running configuration."""
-    timeout = running_timer(view, "token")
-    if not timeout:
-        return TokenTimers()
-    percent = parse_int(view.settings.get("runtime.config.totem.token_warning"))
-    tolerated = timeout - running_timer(view, "hold")  # an idle ring holds the token for that long
-    # knet takes a link down if a pong is overdue, and then needs two pongs. The token times out meanwhile.
-    if view.configured_peers and (ping_timeout := running_timer(view, "interface.0.knet_ping_timeout")):
-        tolerated = min(tolerated, ping_timeout - running_timer(view, "interface.0.knet_ping_interval"))
-    return TokenTimers(timeout, timeout * percent / 100 if percent else None, round(max(tolerated, 0.0), 3))
-
-
 class RingLines:
     """Finds events by kind, time and node."""
 
-    def __init__(self, logs: Iterable[NodeLog], setup: RingSetup) -> None:
+    def __init__(self, events: Iterable[LogEvent], setup: RingSetup) -> None:
         self.setup = setup
         self._events: dict[tuple[LogKind | None, str], list[LogEvent]] = defaultdict(list)
-        for event in sorted((event for log in logs for event in log.events), key=_AT):
+        for event in sorted(events, key=_AT):
             for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
                 self._events[key].append(event)
 

@@ -27,6 +27,10 @@ class DisturbanceKind(StrEnum):
     RETRANSMITS = "retransmits"
     ABSENCE = "absence"
     """A node was not a member."""
+    QUORUM_LOST = "quorum-lost"
+    """No node is known to have had quorum."""
+    REFORMING = "reforming"
+    """Memberships followed each other without a token loss."""
 
 
 class DisturbanceCause(StrEnum):
@@ -50,7 +54,10 @@ class Disturbance:
     seconds: float | None = None
     """How long it lasted, or how long the ring waited for the token. Null if the logs show no end."""
     nodes: tuple[str, ...] = ()
-    """The node behind it, or the nodes between which it happened. Empty if that is unknown, or if all are affected."""
+    """The node behind it, or the nodes between which it happened. Empty if that is unknown, or if all are affected.
+
+    For a loss of quorum, the nodes that have logged it, unless they are most of the cluster.
+    """
     link: int | None = None
     """The link that failed, unless all of several links failed together."""
     cause: DisturbanceCause | None = None
@@ -98,6 +105,40 @@ def united(periods: Iterable[Period]) -> tuple[Period, ...]:
 def clipped(periods: Iterable[Period], since: float, until: float) -> tuple[Period, ...]:
     """Return the parts of the periods that are between two times."""
     return united(Period(max(period.since, since), min(period.until, until)) for period in periods)
+
+
+class IntervalKind(StrEnum):
+    """What was the case during an interval."""
+
+    MEMBERSHIP = "membership"
+    """The nodes were in one ring. Members whose log was not read are missing."""
+    NO_QUORUM = "no-quorum"
+    """corosync ran on the node without quorum."""
+    PATH_DOWN = "path-down"
+    """corosync ran on both nodes, and each had the link to the other down."""
+
+
+@dataclass(frozen=True, slots=True)
+class Interval:
+    """A fact about a span of time. It blames no node; a `Disturbance` has the suspects."""
+
+    kind: IntervalKind
+    nodes: tuple[str, ...]
+    since: float
+    """The first time at which it is known to have been so."""
+    until: float
+    """The last time at which it is known to have been so."""
+    link: int | None = None
+    ring: int | None = None
+    """The sequence number of a membership's ring ID. Two partitions can have the same one."""
+    has_onset: bool = True
+    """False if it may have begun earlier."""
+    has_ended: bool = True
+    """False if it lasts, or if the evidence has ended first."""
+
+    @property
+    def seconds(self) -> float:
+        return self.until - self.since
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,11 +203,27 @@ class RingPast:
     """When the cluster was monitored before. `readings` show the same for the running monitor."""
     timeout: float | None = None
     """The last known token timeout, in seconds."""
+    intervals: tuple[Interval, ...] = ()
 
     @property
     def ring_observed(self) -> tuple[Period, ...]:
         """When any node would have logged a token loss."""
         return united(period for periods in self.observed.values() for period in periods)
+
+
+@dataclass(frozen=True, slots=True)
+class FlappingLink:
+    """Repeated failures of one link, with a common end."""
+
+    link: int | None
+    """Null if all links failed together."""
+    nodes: tuple[str, ...]
+    """The node or the pair that all failures have in common. Empty if the link failed between all nodes."""
+    count: int
+    """The number of failures."""
+    is_ongoing: bool
+    """Whether it is still failing and recovering at its earlier pace."""
+    failures: tuple[Disturbance, ...] = field(default=(), repr=False, metadata=TRANSIENT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +240,8 @@ class Stability:
     """The timeout, and the resolution of the waits."""
     unread: tuple[str, ...] = ()
     """The nodes whose log was not read."""
+    flapping: tuple[FlappingLink, ...] = ()
+    """The links that have failed repeatedly, the most frequent first."""
     past: RingPast = field(default_factory=RingPast, compare=False, repr=False, metadata=TRANSIENT)
     """All that was read or watched, which may be more than the hour."""
     booted_at: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
@@ -195,8 +254,14 @@ class Stability:
 
     @property
     def losses(self) -> list[Disturbance]:
-        """The unplanned token losses. With any, the cluster is unstable."""
+        """The unplanned token losses."""
         return self.unplanned(DisturbanceKind.TOKEN_LOST)
+
+    @property
+    def is_unstable(self) -> bool:
+        """True if the hour had an unplanned loss of the token or of quorum, or something that kept failing."""
+        severe = self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.QUORUM_LOST, DisturbanceKind.REFORMING)
+        return bool(severe or self.flapping)
 
     @property
     def waits(self) -> list[Disturbance]:
@@ -204,14 +269,17 @@ class Stability:
         return self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
 
     @property
-    def longest_sampled(self) -> float | None:
-        """The longest wait that monitoring has sampled in the hour. The real one was up to 1.5 s longer."""
-        recent = (reading.wait for reading in self.past.readings if reading.at >= self.until - RECENT)
-        return max((wait for wait in recent if wait is not None), default=None)
-
-    @property
     def longest_wait(self) -> Disturbance | None:
         """The lost or late token for which the ring waited longest, or None if no such wait was logged."""
-        # The wait for a dead node says nothing about the margin.
-        waits = [item for item in self.waits if item.cause is not DisturbanceCause.NO_RESPONSE] or self.waits
-        return max(waits, key=lambda item: (item.kind is DisturbanceKind.TOKEN_LOST, item.seconds or 0.0), default=None)
+        return max(
+            self.waits, key=lambda item: (item.kind is DisturbanceKind.TOKEN_LOST, item.seconds or 0.0), default=None
+        )
+
+    @property
+    def longest_wait_seconds(self) -> float | None:
+        """The length of `longest_wait`. Without one, the longest sampled wait, which was up to 1.5 s longer."""
+        wait = self.longest_wait
+        if wait is not None:
+            return wait.seconds or wait.timeout or self.timers.timeout
+        recent = (reading.wait for reading in self.past.readings if reading.at >= self.until - RECENT)
+        return max((seconds for seconds in recent if seconds is not None), default=None)

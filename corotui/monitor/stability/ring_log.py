@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from functools import cache
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
-from corotui.cluster.text import lines_of
+from corotui.cluster.text import lines_of, parse_int
 from corotui.errors import CorotuiError
 from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
@@ -25,45 +24,58 @@ from corotui.stack.logs.parser import parse_events, phrases_of
 _KINDS = (
     *(LogKind.TOKEN_LOST, LogKind.TOKEN_LATE, LogKind.PAUSE, LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.RETRANSMIT),
     *(LogKind.MEMBERSHIP, LogKind.COROSYNC_STOPPING, LogKind.CONFIG_RELOAD, LogKind.FAILOVER_TEST),
-    LogKind.COROSYNC_STARTED,
+    *(LogKind.COROSYNC_STARTED, LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED),
 )
 _RECENT_LIMITS = ("5000", "2")  # the entries and the seconds for the last hour; `status` waits for them
 _LIMITS = ("50000", "15")
+_FIRST_MEMBERSHIP = 60.0  # seconds within which a starting corosync has formed a membership of its own
 _COPY = 0.1  # seconds within which the journal gets a message twice, from syslog and from stderr
+
+_PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui")))
+_SUPPRESSED = "a596d6fe7bfa4994828e72309e95d61e"  # the ID of "Suppressed N messages" in systemd's catalog
 
 # The newest entries come first, so an output that ends early is still complete for a shorter period. Single
 # retransmissions are normal, so only the fifth within 10 s is printed. The node's clock may differ, so it gets an age.
-_SCRIPT = RemoteScript(
-    r"""
-export TZ=UTC
-[ -d /run/systemd/system ] || exit 0
-form=$(precise_form)
-printf 'first '
-limit "$4" journalctl -q --no-pager -o "$form" _PID=1 2>/dev/null | head -n 1
-echo
-{
-    limit "$4" journalctl -q --no-pager -o "$form" --since="-$2s" -r -n "$3" \
-        SYSLOG_IDENTIFIER=corosync SYSLOG_IDENTIFIER=corotui _UID=0 2>/dev/null || echo failed
-} | awk -v most="$3" -v phrases="$phrases" '
-    BEGIN { count = split(phrases, phrase, "|") }
-    $0 == "failed" { failed = 1; exit }
-    !/^[0-9A-Z]/ { next }
-    { last = $0 }
-    /Retransmit List/ && ++burst[$1 ~ /^[0-9]/ ? substr($1, 1, 9) : $2 substr($3, 1, 7)] != 5 { next }
-    { for (i = 1; i <= count; i++) if (index($0, phrase[i])) { print; kept++; break } }
-    kept >= 2000 { failed = 1; exit }
-    END { print (failed || NR >= most ? "cut " last : "complete") }'
-read -r up _ <"$PROC/uptime"
-echo "clock $(date +%s.%N) $up"
-""",
-    name="ring-log",
-    reuse_shell=True,
+# If the period has no membership, an older one shows that corosync's lines reach the journal.
+RING_LOG_FUNCTION = rf"""
+ring_log() (
+    export TZ=UTC
+    [ -d /run/systemd/system ] || exit 0
+    form=$(precise_form)
+    printf 'first '
+    limit "$3" journalctl -q --no-pager -o "$form" _PID=1 2>/dev/null | head -n 1
+    echo
+    {{
+        newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" SYSLOG_IDENTIFIER=corosync \
+            SYSLOG_IDENTIFIER=corotui _UID=0 + MESSAGE_ID={_SUPPRESSED} _TRANSPORT=driver 2>/dev/null || echo failed
+    }} | awk -v most="$2" -v phrases={command(_PHRASES)} '
+        BEGIN {{ count = split(phrases, phrase, "|") }}
+        $0 == "failed" {{ failed = 1; exit }}
+        !/^[0-9A-Z]/ {{ next }}
+        {{ last = $0 }}
+        / systemd-journal[^ ]*: Suppressed .*corosync/ {{ print; next }}
+        /Retransmit List/ && ++burst[$1 ~ /^[0-9]/ ? substr($1, 1, 9) : $2 substr($3, 1, 7)] != 5 {{ next }}
+        /new membership/ {{ formed = 1 }}
+        {{ for (i = 1; i <= count; i++) if (index($0, phrase[i])) {{ print; kept++; break }} }}
+        kept >= 2000 {{ failed = 1; exit }}
+        END {{ print (failed || NR >= most ? "cut " last : "complete"); exit formed || failed }}' && {{
+        printf 'older '
+        {{ limit 1 journalctl -q --no-pager -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 || echo failed; }} \
+            2>/dev/null | grep -m 1 -e 'new membership' -e '^failed$' || date -r /run/corosync.pid +%s 2>/dev/null
+        echo
+    }}
+    read -r up _ <"$PROC/uptime"
+    echo "clock $(date +%s.%N) $up"
 )
+"""
+READ_RECENT = f"ring_log {RECENT:.0f} {' '.join(_RECENT_LIMITS)}"
+"""The call of `RING_LOG_FUNCTION` for the last hour. `parse_ring_log` reads its output."""
+_SCRIPT = RemoteScript(f'{RING_LOG_FUNCTION}ring_log "$2" "$3" "$4"\n', name="ring-log", reuse_shell=True)
 
 
 @dataclass(frozen=True, slots=True)
 class NodeLog:
-    """The events in one node's journal. `since` and `until` bound the period for which none is missing."""
+    """The events in one node's journal between `since` and `until`. Reports store the fields by name."""
 
     node: str
     since: float
@@ -71,21 +83,23 @@ class NodeLog:
     events: tuple[LogEvent, ...] = ()
     booted_at: float | None = None
     ahead: float = 0.0
+    suppressed: tuple[float, ...] = ()
+    """When journald reported that it had dropped lines of corosync before."""
+    older_ring: str = ""
+    """The ID of the last membership before the period. It is read only if the period has none."""
+    is_silent: bool = False
+    """True if the journal has no membership at all, although it reaches back to the start of corosync."""
 
     def continued(self, newer: NodeLog, oldest: float) -> NodeLog:
         """Return both logs as one, back to `oldest`. A journal in memory has lost its lines after a reboot."""
         first = newer.events[0].line.at if newer.events else float("inf")
         earlier = [event for event in self.events if event.at >= oldest and event.line.at < first]
         since = min(self.since, newer.since) if newer.since <= self.until or newer.has_booted(self) else newer.since
-        return replace(newer, since=max(since, oldest), events=(*earlier, *newer.events))
+        suppressed = tuple(at for at in dict.fromkeys((*self.suppressed, *newer.suppressed)) if at >= oldest)
+        return replace(newer, since=max(since, oldest), events=(*earlier, *newer.events), suppressed=suppressed)
 
     def has_booted(self, earlier: NodeLog) -> bool:
         return self.booted_at is not None and self.booted_at > earlier.until
-
-
-@cache
-def _phrases() -> str:
-    return f"phrases={command('|'.join(phrases_of(_KINDS, ('corosync', 'corotui'))))}\n"
 
 
 async def read_ring_log(shell: Shell, age: float, purpose: Purpose = Purpose.WORK) -> NodeLog | None:
@@ -93,7 +107,7 @@ async def read_ring_log(shell: Shell, age: float, purpose: Purpose = Purpose.WOR
     began = time.time()
     limits = _RECENT_LIMITS if age <= RECENT else _LIMITS
     try:
-        result = await _SCRIPT.run(shell, f"{age:.0f}", *limits, purpose=purpose, head=_phrases(), timeout=40)
+        result = await _SCRIPT.run(shell, f"{age:.0f}", *limits, purpose=purpose, timeout=40)
     except CorotuiError:
         return None
     return parse_ring_log(shell.node, result.text, age, began, time.time())
@@ -113,14 +127,39 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
     ahead = 0.0 if began - 0.5 <= now <= ended + 0.5 else now - ended
     since = max(now - age, *(line.at for line in (*first, *cut)))
     lines = sorted(parse_journal(node, text, ahead=0.0), key=lambda line: line.at)
-    events = (replace(event, clock_offset=ahead) for event in _distinct_events(lines))
-    return NodeLog(node, since - ahead, now - ahead, tuple(events), now - ahead - float(clock[2]), ahead)
+    events = tuple(replace(event, clock_offset=ahead) for event in _distinct_events(lines))
+    older = _distinct_events(parse_journal(node, marked.get("older", ""), ahead=0.0))
+    started_at = parse_int(marked.get("older"))
+    return NodeLog(
+        node,
+        since - ahead,
+        now - ahead,
+        events,
+        booted_at=now - ahead - float(clock[2]),
+        ahead=ahead,
+        suppressed=tuple(line.at - ahead for line in lines if line.program.startswith("systemd-journal")),
+        older_ring=older[0].ring if older else "",
+        is_silent=started_at is not None and first[0].at < started_at < now - _FIRST_MEMBERSHIP,
+    )
 
 
-def _distinct_events(lines: Iterable[LoggedLine]) -> Iterator[LogEvent]:
+def journal_log(node: str, lines: Sequence[LoggedLine], until: float, ahead: float) -> NodeLog | None:
+    """Return the log that the newest lines of a journal give, or None without a line. Their times are the node's."""
+    if not lines:
+        return None
+    events = tuple(replace(event, clock_offset=ahead) for event in _distinct_events(lines))
+    return NodeLog(node, lines[0].at - ahead, until, events, ahead=ahead)
+
+
+def _distinct_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
+    """Return the events without the journal's copies, and without the start that `corosync -t` logs."""
     seen: dict[object, float] = {}
-    for event in parse_events(LogLine(line.at, line.node, line.program, line.text, source=JOURNAL) for line in lines):
+    events = []
+    logged = (LogLine(line.at, line.node, line.program, line.text, line.pid, source=JOURNAL) for line in lines)
+    for event in parse_events(logged):
         key = (event.kind, event.node_id, event.link, event.ring)
         if event.kind in _KINDS and event.line.at - seen.get(key, 0.0) > _COPY:
             seen[key] = event.line.at
-            yield event
+            events.append(event)
+    daemons = {event.line.pid for event in events if event.kind is not LogKind.COROSYNC_STARTED}
+    return [event for event in events if event.line.pid in daemons]

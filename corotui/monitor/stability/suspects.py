@@ -51,9 +51,12 @@ def with_suspects(
         return replace(item, nodes=silent, cause=DisturbanceCause.NO_RESPONSE)
     numbers = {failure.link or 0 for failure in failures}
     item = replace(item, nodes=nodes, link=numbers.pop() if len(numbers) == 1 else None)
-    were_running = bool(nodes) and all(logged[node] for node in nodes)
-    if were_running and until != inf:
-        running_at = max(logged[node][0].at for node in nodes)
+    # Without a common node, as after the failure of a switch, each node that has logged a failed path is involved.
+    involved = nodes or {failure.node for failure in failures}
+    logged |= {node: lines.find(None, since, min(until, item.at + timeout), node) for node in involved}
+    were_running = bool(involved) and all(logged[node] for node in involved)
+    if were_running and until != inf and (nodes or len(involved) > 1):
+        running_at = max(logged[node][0].at for node in involved)
         if outlasts_pause(running_at, until, timeout):
             return replace(item, cause=DisturbanceCause.NETWORK)
     if failures and _has_working_link(lines, failures):

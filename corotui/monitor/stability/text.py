@@ -9,7 +9,15 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_list
 from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import RECENT, Disturbance, DisturbanceCause, DisturbanceKind, Stability
+from corotui.monitor.stability.flapping import common_ends
+from corotui.monitor.stability.model import (
+    RECENT,
+    Disturbance,
+    DisturbanceCause,
+    DisturbanceKind,
+    FlappingLink,
+    Stability,
+)
 
 _SAME_MEMBERSHIP = 10.0  # seconds from the end of a loss until monitoring reports the new membership
 _UNDATED = 12 * 3600.0  # seconds for which the time of day is unambiguous
@@ -29,7 +37,7 @@ def format_timer(seconds: float) -> str:
 
 def _format_wait(seconds: float) -> str:
     """A wait must not look shorter than the timeout that it has exceeded."""
-    return format_timer(seconds) if seconds < 10 else format_duration(seconds)
+    return format_timer(seconds) if seconds < 60 else format_duration(seconds)
 
 
 def count_losses(number: int) -> str:
@@ -37,24 +45,50 @@ def count_losses(number: int) -> str:
 
 
 def describe_instability(stability: Stability) -> str:
-    """Return a phrase such as "2 token losses in the last hour"."""
-    return f"{count_losses(len(stability.losses))} in the last hour"
+    """Return a phrase such as "2 token losses in the last hour", about the worst sign of an unstable ring."""
+    if any(not item.nodes for item in stability.unplanned(DisturbanceKind.QUORUM_LOST)):
+        return "quorum was lost in the last hour"
+    if stability.losses:
+        return f"{count_losses(len(stability.losses))} in the last hour"
+    if stability.unplanned(DisturbanceKind.QUORUM_LOST):
+        return "a node lost quorum in the last hour"
+    if stability.flapping:
+        return f"{describe_links(stability.flapping[0])} failed {stability.flapping[0].count} times in the last hour"
+    return "the membership kept changing in the last hour"
 
 
 def describe_counts(stability: Stability) -> str:
     """Return a sentence that counts the unplanned disturbances, and says for how much of the hour they are known."""
-    counts = [count_losses(len(stability.losses))] if stability.losses else []
+    counts = []
+    if found := stability.unplanned(DisturbanceKind.QUORUM_LOST):
+        counts.append(_count_quorum_losses(found))
+    if stability.losses:
+        counts.append(count_losses(len(stability.losses)))
     for kind, noun in _NOUNS.items():
         found = stability.unplanned(kind)
         if found and kind is DisturbanceKind.LINK_FAILURE and (link := _common_link(found)):
             counts.append(f"{format_count(len(found), 'failure')} of {link}")
+        elif found and kind is DisturbanceKind.LINK_FAILURE and stability.flapping:
+            worst = stability.flapping[0]
+            counts.append(f"{format_count(len(found), noun)} ({worst.count} of {describe_links(worst)})")
         elif found:
             counts.append(format_count(len(found), noun))
+    if found := stability.unplanned(DisturbanceKind.REFORMING):
+        counts.append(f"constant membership changes for {format_age(sum(item.seconds or 0.0 for item in found))}")
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
-        return "The last hour is unknown, because no journal has the log of a running corosync."
+        return "The last hour is unknown, because no journal has the complete log of a running corosync."
     period = "Last hour" if seconds >= _WHOLE_HOUR else f"Last hour, {format_age(seconds)} observed"
     return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}."
+
+
+def _count_quorum_losses(losses: Sequence[Disturbance]) -> str:
+    count = "1 loss of quorum" if len(losses) == 1 else f"{len(losses)} losses of quorum"
+    if all(item.nodes for item in losses):
+        count += f" on {format_list(sorted({node for item in losses for node in item.nodes}), most=2)}"
+    if any(item.seconds is None for item in losses):
+        return count
+    return f"{count} for {_format_wait(round(sum(item.seconds or 0.0 for item in losses), 1))}"
 
 
 def _common_link(failures: Sequence[Disturbance]) -> str:
@@ -62,28 +96,32 @@ def _common_link(failures: Sequence[Disturbance]) -> str:
     first = failures[0]
     if first.link is None or any(item.link != first.link for item in failures):
         return ""
-    nodes = tuple(node for node in first.nodes if all(node in item.nodes for item in failures))
-    return _links(replace(first, nodes=nodes))
+    return describe_links(replace(first, nodes=common_ends(failures) or ()))
 
 
 def describe_margin(stability: Stability) -> str:
-    """Return a sentence about the longest wait for the token, or "" if nothing was observed."""
+    """Return a sentence that says whether the token timeout has been long enough, or "" if nothing was observed."""
     timers = stability.timers
-    timeout = "" if timers.timeout is None else f", timeout {format_timer(timers.timeout)}"
     wait = stability.longest_wait
     if wait is not None:
-        is_exact = wait.kind is DisturbanceKind.TOKEN_LOST and wait.seconds is not None
-        known = wait.seconds or wait.timeout or timers.timeout
-        seconds = _format_wait(known) if known else "the timeout"
-        length = seconds if is_exact else f"over {seconds}"
-        if wait.timeout not in (None, timers.timeout):
-            timeout = f", timeout then {format_timer(wait.timeout or 0.0)}"
-        return f"Longest token wait: {length}{timeout} ({describe_cause(wait)}, {format_clock(wait.at)[:5]})."
+        return _describe_wait(wait, stability.longest_wait_seconds, wait.timeout or timers.timeout)
     if not stability.observed:
         return ""
-    if timers.resolution is None:
-        return f"Longest token wait: unknown{timeout}. This corosync does not log late tokens."
-    return f"Longest token wait: under {format_timer(timers.resolution)}{timeout}. Shorter waits are not logged."
+    if timers.resolution is None or timers.timeout is None:
+        return "The token margin is unknown, because this corosync does not log late tokens."
+    limit = format_timer(timers.resolution)
+    return f"The token margin is enough: no wait reached {limit}, and the timeout is {format_timer(timers.timeout)}."
+
+
+def _describe_wait(wait: Disturbance, seconds: float | None, timeout: float | None) -> str:
+    is_lost = wait.kind is DisturbanceKind.TOKEN_LOST
+    limit = "the timeout" if timeout is None else f"the timeout of {format_timer(timeout)}"
+    when = f"at {format_clock(wait.at)[:5]} ({describe_cause(wait)})"
+    if not is_lost:
+        return f"The token margin is thin: a wait of over {_format_wait(seconds or 0.0)} came close to {limit} {when}."
+    if wait.seconds is None:
+        return f"The token margin was exceeded: a wait reached {limit} {when}."
+    return f"The token margin was exceeded: a wait of {_format_wait(wait.seconds)} passed {limit} {when}."
 
 
 def describe_cause(item: Disturbance) -> str:
@@ -94,17 +132,18 @@ def describe_cause(item: Disturbance) -> str:
     if item.cause is DisturbanceCause.NO_RESPONSE:
         return f"{nodes} stopped responding"
     if item.cause is DisturbanceCause.NETWORK:
-        return f"{_links(item)} failed"
+        return f"{describe_links(item)} failed"
     if item.node is not None:
         return f"pause or network at {nodes}"
     return f"pause or network between {nodes}" if nodes else "pause or network"
 
 
-def _links(item: Disturbance) -> str:
+def describe_links(item: Disturbance | FlappingLink) -> str:
+    """Return a phrase such as "link 0 to node3"."""
     links = "all links" if item.link is None else f"link {item.link}"
     if not item.nodes:
         return links
-    return f"{links} {'to' if item.node else 'between'} {format_list(item.nodes, most=3)}"
+    return f"{links} {'to' if len(item.nodes) == 1 else 'between'} {format_list(item.nodes, most=3)}"
 
 
 def describe_disturbance(item: Disturbance) -> Wording:
@@ -122,7 +161,7 @@ def describe_disturbance(item: Disturbance) -> Wording:
         case DisturbanceKind.PAUSE:
             text = f"corosync paused for {lasted} on {item.node}"
         case DisturbanceKind.LINK_FAILURE:
-            text = f"{_links(item)} failed"
+            text = f"{describe_links(item)} failed"
             details.append(f"down for {lasted}" if lasted else "not back yet")
             if item.cause is DisturbanceCause.PAUSE_OR_NETWORK:
                 details.append("pause or network")
@@ -131,6 +170,11 @@ def describe_disturbance(item: Disturbance) -> Wording:
         case DisturbanceKind.ABSENCE:
             text = f"{item.node} left" if item.is_planned else f"{item.node} was lost"
             details.append(f"absent for {lasted}" if lasted else "not back yet")
+        case DisturbanceKind.QUORUM_LOST:
+            text = f"{format_list(item.nodes, most=3) or 'the cluster'} lost quorum"
+            details.append(f"without quorum for {lasted}" if lasted else "no end is logged")
+        case DisturbanceKind.REFORMING:
+            text = f"the membership kept changing for {lasted}"
     return Wording(text, ", ".join(details))
 
 

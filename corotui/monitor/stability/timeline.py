@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum, StrEnum
@@ -9,8 +10,11 @@ from math import ceil
 
 from corotui.classes import dataclass
 from corotui.monitor.stability.model import (
+    USUAL_TIMEOUT,
     Disturbance,
     DisturbanceKind,
+    Interval,
+    IntervalKind,
     Period,
     RingPast,
     ServiceTransition,
@@ -20,6 +24,7 @@ from corotui.monitor.stability.readings import READING_INTERVAL, highest
 from corotui.stack.pacemaker.services import ServiceState
 
 _TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosync restarts
+_JOINING = 10.0  # seconds for which a starting node is without quorum
 _LAG = 20.0  # seconds by which the history may lag behind the present
 
 
@@ -100,7 +105,8 @@ _SERVICE_MARKS = {
     ServiceState.DISABLED: Mark.PLANNED,
 }
 _WAITS = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
-_LASTING = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.RETRANSMITS)
+_OF_RING = (DisturbanceKind.RETRANSMITS, DisturbanceKind.REFORMING)
+_LASTING = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE, *_OF_RING)
 
 
 def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], axis: Axis, now: float) -> Timeline:
@@ -115,12 +121,18 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
         lanes = [by_node[node] for node in _blamed_nodes(item) if node in by_node]
         if item.link in by_link and item.link is not None:
             lanes.append(by_link[item.link])
-        if item.kind in (*_WAITS, DisturbanceKind.RETRANSMITS):
+        if item.kind in (*_WAITS, *_OF_RING):
             lanes.append(token)
         for lane in lanes:
             _raise(lane, cells, _mark(item))
         for cell in cells if item.kind in _WAITS else ():
             waits[cell] = highest((waits[cell], item.seconds))
+    for interval, mark in _marked_intervals(past):
+        lanes = [by_node[node] for node in interval.nodes if node in by_node]
+        if interval.link is not None:
+            lanes = [by_link[interval.link]] if interval.link in by_link else []
+        for lane in lanes:
+            _raise(lane, axis.between(interval.since, interval.until), mark)
     _hide_unused_links(by_link.values(), list(by_node.values()))
     latencies: list[int | None] = [None] * axis.cells
     for reading in past.readings:
@@ -133,6 +145,31 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
         *_service_lanes(past, axis, now),
     )
     return Timeline(axis, all_lanes, tuple(token), tuple(waits), tuple(latencies), past.timeout)
+
+
+def _marked_intervals(past: RingPast) -> Iterator[tuple[Interval, Mark]]:
+    """Yield what has happened to the nodes and links, whether or not the logs show a culprit."""
+    planned = [item.at for item in past.disturbances if item.is_planned]
+    pauses = [item for item in past.disturbances if item.kind is DisturbanceKind.PAUSE]
+    pause_ends = sorted(item.at + (item.seconds or 0.0) for item in pauses)
+    near = 3 * (past.timeout or USUAL_TIMEOUT)
+    for interval in past.intervals:
+        if interval.kind is IntervalKind.MEMBERSHIP:
+            continue
+        if not interval.has_onset and interval.seconds < _JOINING:
+            continue
+        # knet needs two pings to bring the links of a paused node back.
+        if interval.link is not None and interval.seconds < near and _is_near(pause_ends, interval.since, near):
+            continue
+        if _is_near(planned, interval.since, near):
+            yield interval, Mark.PLANNED
+        else:
+            yield interval, Mark.DOWN
+
+
+def _is_near(times: Sequence[float], at: float, seconds: float) -> bool:
+    position = bisect_left(times, at - seconds)
+    return position < len(times) and times[position] <= at + seconds
 
 
 def _observed(periods: Iterable[Period], axis: Axis, now: float) -> list[Mark]:
@@ -168,6 +205,8 @@ def _cells(item: Disturbance, axis: Axis, now: float) -> range:
 
 def _blamed_nodes(item: Disturbance) -> tuple[str, ...]:
     """If one link is known to have failed, its own lane shows that."""
+    if item.kind is DisturbanceKind.QUORUM_LOST:
+        return ()  # its intervals are drawn
     return item.nodes if item.link is None or item.kind is DisturbanceKind.TOKEN_LOST else ()
 
 

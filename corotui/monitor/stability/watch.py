@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from operator import attrgetter
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, responding_views
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.assessment import assess, logged_past
-from corotui.monitor.stability.model import RECENT, Disturbance, DisturbanceKind, Period, RingPast, Stability
+from corotui.monitor.stability.merging import merged_intervals, merged_past
+from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability
 from corotui.monitor.stability.readings import ReadingLog
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
+from corotui.monitor.stability.samples import SampledPast
 from corotui.ssh.fanout import wait_for_event
 
 _FIRST_DELAY = 0.5  # seconds in which the services are read first
@@ -25,21 +28,26 @@ _ROUTINE = 600.0  # seconds between two reads of a calm cluster; a node that is 
 _OVERLAP = 30.0  # seconds that are read again, because journald may store a line late
 _SLOW_NODE = 5.0  # seconds for which a node may delay the others' logs
 _REFRESH = 5.0  # seconds after which the same past is assessed again, because its hour moves on
-_UNLOGGED = 30.0  # seconds within which a counted loss and a logged one are the same
 
 
 class StabilityWatch:
-    """Reads the nodes' logs after each sign of a disturbance. `look_back` is the age of the oldest line to keep."""
+    """Reads the nodes' logs after each sign of a disturbance. `look_back` is the age of the oldest line to keep.
 
-    def __init__(self, look_back: float = RECENT) -> None:
+    `stored` is the recent past in the history, which still knows what an unreachable node has logged.
+    """
+
+    def __init__(self, look_back: float = RECENT, stored: RingPast | None = None, interval: float = 1.0) -> None:
         self._look_back = look_back
+        self._stored = RingPast() if stored is None else replace(stored, readings=(), services=())
         self._ring: Ring | None = None
         self._signaled = asyncio.Event()
         self._logs: dict[str, NodeLog] = {}
         self._depths: dict[str, float] = {}
         self._reads: dict[str, asyncio.Task[None]] = {}
         self._logged: RingPast | None = None
-        self._counted: list[Disturbance] = []
+        self._samples = SampledPast(interval)
+        self._unlogged: frozenset[str] = frozenset()
+        """The nodes that have answered without a usable log."""
         self._readings = ReadingLog()
         self._stability: Stability | None = None
 
@@ -53,34 +61,36 @@ class StabilityWatch:
         self._ring = ring
         if before is None or _signs(before) != _signs(ring):
             self._signaled.set()
-        if before is not None and _has_counted_loss(before, ring):
-            self._count_loss(now)
-        is_new = self._readings.observe(ring, now)
+        is_new = self._samples.observe(ring, self._unlogged, now)
+        is_new |= self._readings.observe(ring, now)
         if self._logged is None:
             return ring
         if is_new or self._stability is None or not 0 <= now - self._stability.until < _REFRESH:
             self._stability = assess(ring, self._logs, self._past(self._logged, ring, now), now)
         return replace(ring, stability=self._stability)
 
-    def _count_loss(self, now: float) -> None:
-        """The nodes report the same loss one after another."""
-        if not self._counted or now - self._counted[-1].at > _SETTLE:
-            self._counted = [*self._counted[-1000:], Disturbance(DisturbanceKind.TOKEN_LOST, now)]
-
     def _past(self, logged: RingPast, ring: Ring, now: float) -> RingPast:
-        """A member signals each disturbance, so its log is current. corosync's counter stands in for missing logs."""
+        """A member signals each disturbance, so the last state in its log lasts until now."""
+        read_until = {}
+        for view in responding_views(ring.nodes):
+            if view.name in self._logs and view.name not in self._unlogged:
+                read_until[view.name] = self._logs[view.name].until
         observed = dict(logged.observed)
-        for view in ring.nodes:
-            periods = observed.get(view.name)
-            if periods and view.is_responding and periods[-1].until >= self._logs[view.name].until:
-                observed[view.name] = (*periods[:-1], Period(periods[-1].since, now))
-        disturbances = logged.disturbances
-        if not logged.observed:
-            losses = [item.at for item in disturbances if item.kind is DisturbanceKind.TOKEN_LOST]
-            counted = [item for item in self._counted if all(abs(item.at - at) > _UNLOGGED for at in losses)]
-            disturbances = tuple(sorted((*disturbances, *counted), key=lambda item: item.at))
-        seen = self._readings
-        return RingPast(disturbances, observed, seen.readings, seen.services, timeout=logged.timeout)
+        for node, until in read_until.items():
+            periods = observed.get(node)
+            if periods and periods[-1].until >= until:
+                observed[node] = (*periods[:-1], Period(periods[-1].since, now))
+        intervals = [_continued(interval, read_until, now) for interval in logged.intervals]
+        checked_until = min(read_until.values(), default=now)
+        counted = self._samples.unlogged_losses(logged.disturbances, checked_until)
+        return RingPast(
+            tuple(sorted((*logged.disturbances, *counted), key=attrgetter("at"))) if counted else logged.disturbances,
+            observed,
+            self._readings.readings,
+            self._readings.services,
+            timeout=logged.timeout,
+            intervals=merged_intervals(intervals, self._samples.intervals()),
+        )
 
     async def run(self, shell: OpenShell, on_update: Callable[[], None]) -> None:
         """Read the logs until cancelled."""
@@ -116,7 +126,11 @@ class StabilityWatch:
             self._reads.pop(node).result()
         if self._reads:
             self._signaled.set()
-        self._logged = await asyncio.to_thread(logged_past, self._ring, dict(self._logs))
+        ring = self._ring
+        logged = await asyncio.to_thread(logged_past, ring, dict(self._logs))
+        self._logged = merged_past(self._stored, logged)
+        answered = (view.name for view in ring.nodes if view.is_responding and view.name not in self._reads)
+        self._unlogged = frozenset(name for name in answered if name not in logged.observed)
         self._stability = None
 
     async def _read(self, shell: OpenShell, node: str, age: float) -> None:
@@ -131,18 +145,20 @@ class StabilityWatch:
                 self._depths[node] = age
 
 
+def _continued(interval: Interval, read_until: Mapping[str, float], now: float) -> Interval:
+    """Extend a fault that lasted when the logs of its nodes were read."""
+    if interval.has_ended or interval.kind is IntervalKind.MEMBERSHIP:
+        return interval
+    if any(node not in read_until for node in interval.nodes):
+        return interval
+    return (
+        replace(interval, until=now) if interval.until >= min(map(read_until.__getitem__, interval.nodes)) else interval
+    )
+
+
 def _signs(ring: Ring) -> object:
     """Return the parts of the cluster state that a disturbance changes."""
     return [
-        (view.reachable, view.running, view.ring_id, view.token_losses, view.retransmits, view.last_pause)
+        (view.reachable, view.running, view.ring_id, view.quorate, view.token_losses, view.retransmits, view.last_pause)
         for view in ring.nodes
     ]
-
-
-def _has_counted_loss(before: Ring, after: Ring) -> bool:
-    counts = {view.name: view.token_losses for view in before.nodes}
-    for view in after.nodes:
-        earlier = counts.get(view.name)
-        if earlier is not None and view.token_losses is not None and view.token_losses > earlier:
-            return True
-    return False

@@ -119,6 +119,11 @@ _SUDO = (
 _COROTUI = (
     _Row(Kind.COROTUI_CHANGE, "corotui change", r"corotui change: (?P<action>\w+), user (?P<user>\S+)"),
     _Row(
+        Kind.COROTUI_FIX,
+        "corotui fix",
+        r"corotui fix: (?P<action>[a-z0-9-]+), user (?P<user>\S+), took (?P<seconds>\d{1,6}) s\. (?P<detail>.+)",
+    ),
+    _Row(
         Kind.FAILOVER_TEST,
         "corotui failover test",
         r"corotui failover test: (?P<action>[a-z-]+) on (?:the cluster|(?P<target>\S+)), user (?P<user>\S+)",

@@ -622,70 +622,85 @@ async def test_address_on_the_wrong_interface_is_reported(nodes: Nodes) -> None:
     assert in_order(found.what, "eth0", "eth1")
 
 
-def loss_line(ago: int, numbers: str) -> str:
-    at = time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(time.time() - 60 - ago))
-    return f"{at} n corosync[7]:   [TOTEM ] Failed to receive the leave message. failed: {numbers}"
+def journal_of(*lines: tuple[float, str]) -> tuple[int, str]:
+    """Return the journal with these lines of corosync, each with its age in seconds."""
+    stamps = [time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(time.time() - age)) for age, _ in lines]
+    return 0, "\n".join(f"{stamp} n corosync[7]:   {text}" for stamp, (_, text) in zip(stamps, lines, strict=True))
+
+
+TOKEN_LOST = "[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms"
+
+
+def formed(age: float, change: str = "") -> tuple[float, str]:
+    return age, f"[TOTEM ] A new membership (1.{4000 - int(age):x}) was formed. Members{change}"
+
+
+def link_lines(age: float, ids: str, state: str, link: int = 0) -> list[tuple[float, str]]:
+    prefix = "link" if state == "down" else "rx"
+    return [(age, f"[KNET  ] {prefix}: host: {number} link: {link} is {state}") for number in ids.split()]
+
+
+def dropped_out(ids: str, *ages: float) -> list[tuple[float, str]]:
+    """Return the corosync 3.1.9 log for peers that are lost for 10 s."""
+    lines = []
+    for age in ages:
+        lines += [*link_lines(age + 6, ids, "down"), (age + 4, TOKEN_LOST), formed(age, f" left: {ids}")]
+        lines += [*link_lines(age - 9, ids, "up"), formed(age - 10, f" joined: {ids}")]
+    return lines
+
+
+def missed_token(ids: str, *ages: float) -> list[tuple[float, str]]:
+    """Return the log for peers that miss the token but return before a new membership is formed."""
+    lines = []
+    for age in ages:
+        lines += [
+            *link_lines(age + 2, ids, "down"),
+            (age, TOKEN_LOST),
+            *link_lines(age - 1, ids, "up"),
+            formed(age - 1),
+        ]
+    return lines
 
 
 async def test_repeated_node_loss_is_reported_after_rejoin(nodes: Nodes) -> None:
-    for name, losses in {
-        "node1": {70: "2", 40: "2", 10: "2"},
-        "node3": {70: "2", 30: "99"},
-        "node2": {70: "1 3"},
-    }.items():
-        nodes[name].doctor["journal"] = (0, "\n".join(loss_line(ago, numbers) for ago, numbers in losses.items()))
-    [found] = await findings(nodes)
-    assert (found.code, found.node, found.severity) == ("lost-lately", "node2", Severity.WARNING)
-    assert numbers_in(found.evidence[0].text) == [3]
+    for name, ids in {"node1": "2", "node2": "1 3", "node3": "2"}.items():
+        nodes[name].doctor["journal"] = journal_of(*dropped_out(ids, 2500, 200, 100))
+    found = {finding.code: finding for finding in await findings(nodes)}["lost-lately"]
+    assert (found.node, found.severity, len(found.evidence)) == ("node2", Severity.WARNING, 3)
     remove_from_ring(nodes)
     assert "lost-lately" not in [result.code for result in await findings(nodes)], "a current error hides it"
 
 
 async def test_clean_stop_without_leave_message_does_not_count_as_a_lost_node(nodes):
-    nodes["node1"].doctor["journal"] = (0, loss_line(10, "2"))
+    nodes["node1"].doctor["journal"] = journal_of(*dropped_out("2", 70))
     assert codes(await findings(nodes)) == [("lost-lately", "node2")]
-    ended = ("[SERV  ] Unloading all Corosync service engines.", "[MAIN  ] Corosync Cluster Engine exiting normally")
-    nodes["node2"].doctor["journal"] = (0, "\n".join(logged(73, text=text)[1] for text in ended))
+    nodes["node2"].doctor["journal"] = journal_of((77, "[SERV  ] Unloading all Corosync service engines."))
     assert not await findings(nodes)
 
 
-def flapping(*ids: str, at: int) -> list[str]:
-    """Return the corosync 3.1.9 log for peers that miss the token but return before a new membership is formed."""
-    lines = [f"[KNET  ] host: host: {number} has no active links" for number in ids]
-    lines.append("[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms")
-    lines += [f"[KNET  ] link: Resetting MTU for link 0 because host {number} joined" for number in ids]
-    lines += ["[QUORUM] Sync members[3]: 1 2 3", "[TOTEM ] A new membership (1.1a) was formed. Members"]
-    lines.append("[QUORUM] Members[3]: 1 2 3")
-    return [f"{loss_line(at, '').partition('[TOTEM')[0]}{line}" for line in lines]
-
-
 async def test_node_that_rejoins_before_a_new_membership_forms_still_counts_as_lost(nodes: Nodes) -> None:
-    for name, ids in {"node1": "2", "node2": "13", "node3": "2"}.items():
-        lines = [line for ago in (40, 27, 14) for line in flapping(*ids, at=ago)]
-        nodes[name].doctor["journal"] = (0, "\n".join(lines))
+    for name, ids in {"node1": "2", "node2": "1 3", "node3": "2"}.items():
+        nodes[name].doctor["journal"] = journal_of(*missed_token(ids, 100, 87, 74))
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("lost-lately", "node2", Severity.WARNING)
-    assert numbers_in(found.evidence[0].text) == [3]
+    assert len(found.evidence) == 3
 
 
 async def test_token_loss_in_which_no_node_left_is_not_counted_as_a_departure(nodes: Nodes) -> None:
-    nodes["node1"].doctor["journal"] = (
-        0,
-        "\n".join([loss_line(300, "2"), *flapping("2", at=40), *flapping("2", at=9)]),
-    )
+    for name in ("node1", "node3"):
+        nodes[name].doctor["journal"] = journal_of(*dropped_out("2", 300), *missed_token("2", 100, 69))
     [found] = await findings(nodes)
-    assert [numbers_in(item.text) for item in found.evidence] == [[1], [2]]
+    assert in_order(found.what, "dropped out of the cluster at", "2 times")
 
 
 async def test_token_loss_is_not_blamed_on_a_link_that_failed_before_the_last_membership(nodes: Nodes) -> None:
-    link_down, *_, members = flapping("2", at=300)
-    nodes["node1"].doctor["journal"] = (0, "\n".join([link_down, members, *flapping(at=9)]))
+    nodes["node1"].doctor["journal"] = journal_of(*link_lines(300, "2", "down"), formed(299), *missed_token("", 69))
     assert not await findings(nodes)
 
 
 def logged(*ages: int, text: str) -> tuple[int, str]:
     """Return a journal in which corosync logged `text` at each of the ages, in seconds."""
-    return 0, "\n".join(f"{loss_line(age - 60, '').partition('[TOTEM')[0]}{text}" for age in ages)
+    return journal_of(*((age, text) for age in ages))
 
 
 async def test_frequent_restarts_are_reported(nodes: Nodes) -> None:
@@ -701,18 +716,24 @@ async def test_frequent_restarts_are_reported(nodes: Nodes) -> None:
     assert not await findings(nodes), "occasional restarts are normal"
 
 
-async def test_flapping_link_is_reported_unless_node_left(nodes: Nodes) -> None:
+@pytest.mark.parametrize(
+    ("ages", "severity"),
+    [((33, 23, 13), Severity.WARNING), ((340, 220, 100), Severity.WARNING), ((3000, 2880, 2760), Severity.INFO)],
+)
+async def test_flapping_link_is_a_problem_until_it_has_stopped(nodes: Nodes, ages: tuple, severity: Severity) -> None:
+    with_two_links(nodes)
+    lines = [line for age in ages for line in (*link_lines(age, "2", "down", 1), *link_lines(age - 5, "2", "up", 1))]
+    for name in ("node1", "node3"):
+        nodes[name].doctor["journal"] = journal_of(*lines)
+    found = {result.code: result for result in await findings(nodes, conf=conf_of(nodes["node1"]))}["link-flaps"]
+    assert (found.node, found.links, found.severity) == ("node2", (1,), severity)
+
+
+async def test_links_of_a_node_that_kept_leaving_are_not_flapping(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name in ("node1", "node3"):
-        nodes[name].doctor["journal"] = logged(33, 26, 19, text="[KNET  ] link: host: 2 link: 1 is down")
-    found = {result.code: result for result in await findings(nodes, conf=conf_of(nodes["node1"]))}["link-flaps"]
-    assert (found.node, numbers_in(found.place)) == ("node2", [1])
-    for name in ("node1", "node3"):
-        code, text = nodes[name].doctor["journal"]
-        gone = logged(18, text="[TOTEM ] A new membership (1.1a) was formed. Members left: 2")[1]
-        nodes[name].doctor["journal"] = (code, f"{text}\n{gone}")
-    codes = [result.code for result in await findings(nodes, conf=conf_of(nodes["node1"]))]
-    assert "link-flaps" not in codes, "the links went down because the node left"
+        nodes[name].doctor["journal"] = journal_of(*dropped_out("2", 80, 50, 20))
+    assert "link-flaps" not in [result.code for result in await findings(nodes, conf=conf_of(nodes["node1"]))]
 
 
 NAMES = ("node1", "node2", "node3", "node4")

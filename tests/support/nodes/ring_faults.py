@@ -44,8 +44,9 @@ class RingFault:
     def judge(self, reported: list[dict]) -> str:
         """A report is wrong if it blames another node, link or cause. It is right if it names the node or the link."""
         impossible = ("network",) if self.kind == "pause" else ("pause", "no-response")
-        # Under packet loss, corosync can also remove a healthy node. Its absence is then a fact.
-        reported = [item for item in reported if item["kind"] != "absence" or self.kind != "packet-loss"]
+        # Under packet loss, corosync can also remove a healthy node. Its absence and lost quorum are then facts.
+        facts = ("absence", "quorum-lost") if self.kind == "packet-loss" else ()
+        reported = [item for item in reported if item["kind"] not in facts]
         for item in reported:
             if item["nodes"] and self.node not in item["nodes"]:
                 return "wrong"

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, product
 
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port, logged_at
+from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.local_suspects import local_suspects
 from corotui.diagnosis.doctor.parts import affected_nodes
@@ -34,8 +33,6 @@ from corotui.setup.network.causes import Cell, Region, explain
 from corotui.setup.network.probe_report import describe
 from corotui.setup.network.probing.observe import SizeTrial
 from corotui.stack.logs.conditions import without_ended
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.messages import last_line
 
 _LOSS_RATIO = 0.2  # fraction of unanswered pings that counts as loss; fewer may just be delayed on a busy machine
@@ -268,63 +265,6 @@ def links_lost(context: DiagnosisContext) -> Iterator[Finding]:
         if finding.code == LINK_DOWN and affected_nodes(finding).isdisjoint(context.explained):
             why = "Link redundancy is lost. Another link failure will disconnect a node from the cluster."
             yield replace(finding, severity=Severity.WARNING, why=why, remedies=(measure_loss(),))
-
-
-_FLAP_WINDOW = 60.0  # seconds
-_MIN_FLAPS = 3
-_INTERFACES = {"interface-down", "no-carrier"}
-_MIN_CARRIER_CHANGES = 2 * _MIN_FLAPS
-"""The minimum number of carrier changes for an interface to count as flapping. Each flap is two changes."""
-
-
-def _has_flapping_interface(node: NodeEvidence) -> bool:
-    """True if one interface of the node had many more carrier changes than another."""
-    changes = [interface.carrier_changes for interface in node.facts.interfaces if interface.carrier_changes]
-    return bool(changes) and max(changes) - min(changes) >= _MIN_CARRIER_CHANGES
-
-
-def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
-    """`link-flaps`: a link went down several times within a minute without a membership change.
-
-    The check is skipped if packet loss was found and no interface is flapping, because the loss explains the failures.
-    """
-    codes = {finding.code for finding in context.found}
-    if PACKET_LOSS in codes and codes.isdisjoint(_INTERFACES) and not any(map(_has_flapping_interface, context.nodes)):
-        return
-    down_now = [finding.node for finding in context.found if finding.code in _INTERFACES]
-    names = {str(number): name for name, number in context.node_ids.items()}
-    failures: dict[LinkEnds, tuple[int, str]] = {}
-    for node in context.nodes:
-        counts = Counter[tuple[str, int]]()
-        for line, event in lines_of_kind(node.journal, LogKind.MEMBERSHIP, LogKind.LINK_DOWN):
-            if event.joined or event.left:
-                counts.clear()  # the links changed because a node joined or left
-            elif event.link is not None and node.now - logged_at(line) < _FLAP_WINDOW:
-                counts[str(event.node_id), event.link] += 1
-        for (number, link), times in counts.items():
-            if number in names and times >= _MIN_FLAPS:
-                first, second = sorted((node.name, names[number]))
-                failures[link, first, second] = max((times, node.name), failures.get((link, first, second), (0, "")))
-    for outage in link_outages(failures, {node.view.ends(link) for node in context.nodes for link in node.view.links}):
-        flaps = {ends: failures[ends] for ends in sorted(outage.pairs)}
-        names_at_ends = {name for ends in flaps for name in ends[1:]}
-        is_apart = any(are_disconnected(context, *ends[1:]) for ends in flaps)
-        yield Finding(
-            Severity.ERROR if is_apart else Severity.WARNING,
-            "link-flaps",
-            f"Link {outage.link} {outage.ends} is flapping. It went down {max(flaps.values())[0]} times "
-            "in the last minute.",
-            node=outage.node,
-            place=outage.name,
-            why="A cable, a switch port or an interface is faulty, or a tool keeps reconfiguring the interface.",
-            evidence=tuple(
-                Evidence(f"link {ends[0]} {'-'.join(ends[1:])} went down {times} times", reporter, "journal")
-                for ends, (times, reporter) in flaps.items()
-            ),
-            remedies=(measure_loss(),),
-            breaks=subjects_on(names_at_ends.intersection(down_now), Part.INTERFACE),
-            links=(outage.link,),
-        )
 
 
 def excessive_retransmits(context: DiagnosisContext) -> Iterator[Finding]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile
 
@@ -38,17 +38,13 @@ from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.monitor.pacemaker.nodes import partition_stop
 from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.stability.flapping import MANY_FAILURES
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import diagnostic_event, line_event, lines_of_kind
+from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.messages import last_line, matches_entry
 
-MANY_LOSSES = 3
-"""The number of failures of one node within 30 minutes that indicates a recurring fault."""
 _RESTART_WINDOW = 60.0  # seconds
-_DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
-RECENTLY_LOST = "lost-lately"
-"""Finding code reported when a node failed recently and has rejoined."""
 RESTARTS = "restarts"
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
@@ -256,64 +252,14 @@ def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
     return any(matches_entry(line, "services") for line in after)
 
 
-def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
-    """`lost-lately`: the cluster is healthy now, but a member recently failed and rejoined, or cost the token."""
-    if not context.ring.quorate or context.has_error:
-        return
-    departures = _departures(context, _losses)
-    token_losses = _departures(context, lambda lines: _losses(lines, has_left=False))
-    for name in departures | token_losses:
-        sentences = []
-        evidence = []
-        all_times: list[float] = []
-        for found, sentence, fact in (
-            (departures, "{name} dropped out of the cluster {when} and has rejoined.", "left without a leave message"),
-            (token_losses, "The token was lost {when} while {name} was unreachable, but no node left.", "had no link"),
-        ):
-            reporter, logged = found.get(name, ("", []))
-            if not (times := [at for at in logged if not _was_stopped(context.node(name), at)]):
-                continue
-            when = f"at {format_clock(max(times))}"
-            if times[1:]:
-                when = f"{len(times)} times in the last 30 minutes, most recently {when},"
-            sentences.append(sentence.format(name=name, when=when))
-            evidence.append(Evidence(f"{name} {fact} ({format_count(len(times), 'time')})", reporter, "journal"))
-            all_times += times
-        if not all_times:
-            continue
-        last = format_clock(max(all_times))
-        manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
-        yield Finding(
-            Severity.WARNING if len(all_times) >= MANY_LOSSES else Severity.INFO,
-            RECENTLY_LOST,
-            " ".join(sentences),
-            node=name,
-            why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
-            evidence=tuple(evidence),
-            remedies=(Remedy(f"investigate the failure at {last}", manual=manual),),
-            breaks=(Subject(Part.RESTARTS, name),),
-        )
-
-
-def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
-    """True if corosync on the node shut down cleanly at about the time `at`.
-
-    The other nodes may still log a failure, because the leave message can be lost if all nodes restart.
-    """
-    return node is not None and any(
-        abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and matches_entry(line, "exiting-normally")
-        for line in node.journal
-    )
-
-
 def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
     """`restarts`: a node left the cluster cleanly and rejoined several times within a minute."""
-    for name, (reporter, times) in _departures(context, _leaves).items():
+    for name, (reporter, times) in _departures(context).items():
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         node = context.node(name)
         if node is None or (node.is_down and not exited_recently(node)):
             continue  # the node stayed down, which `daemon-stopped` reports
-        if len(recent) >= MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+        if len(recent) >= MANY_FAILURES and node.view.taken_at - max(times) < _RESTART_WINDOW:
             yield Finding(
                 Severity.WARNING,
                 RESTARTS,
@@ -332,57 +278,20 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
             )
 
 
-def _departures(
-    context: DiagnosisContext, events: Callable[[Sequence[str]], Iterable[tuple[str, set[int]]]]
-) -> dict[str, tuple[str, list[float]]]:
+def _departures(context: DiagnosisContext) -> dict[str, tuple[str, list[float]]]:
     """For each node that left the cluster, return the peer that logged the most departures, and their times.
 
     The times are by the local clock.
-
-    `events` extracts the relevant journal lines, each with the IDs of the nodes that left.
     """
     names = {number: name for name, number in context.node_ids.items()}
     seen: dict[tuple[str, str], list[float]] = {}
     for node in context.nodes:
-        for line, gone in events(node.journal):
+        for line, event in lines_of_kind(node.journal, LogKind.MEMBERSHIP):
+            gone = set(event.left)
             if 2 * len(gone) <= len(context.nodes):  # otherwise the reporting node was the isolated one
                 for number in gone & names.keys():
                     seen.setdefault((names[number], node.name), []).append(logged_at(line) - node.clock_offset)
     return {name: (reporter, seen[name, reporter]) for name, reporter in sorted(seen, key=lambda pair: len(seen[pair]))}
-
-
-def _leaves(lines: Sequence[str]) -> Iterator[tuple[str, set[int]]]:
-    return ((line, set(event.left)) for line, event in lines_of_kind(lines, LogKind.MEMBERSHIP) if event.left)
-
-
-def _losses(lines: Sequence[str], *, has_left: bool = True) -> Iterator[tuple[str, set[int]]]:
-    """Yield the journal lines that record a node failure, each with the IDs of the failed nodes.
-
-    Without `has_left`, yield the token losses after which the node returned before a new membership was formed.
-    corosync does not log the ID of such a node. It is recognized by having no active link when the token was lost.
-    """
-    silent: set[int | None] = set()
-    failed: set[int | None] = set()
-    for line in lines:
-        event = line_event(line) or diagnostic_event("corosync", line)
-        if event is None:
-            continue
-        match event.kind:
-            case LogKind.NO_ACTIVE_LINKS:
-                silent.add(event.node_id)
-            case LogKind.LINK_UP:
-                silent.discard(event.node_id)
-            case LogKind.TOKEN_LOST:
-                failed = set(silent)
-            case LogKind.LEAVE_MISSING:
-                if has_left:
-                    yield line, set(event.left)
-                failed = set()
-            case LogKind.MEMBERS:
-                if not has_left:
-                    yield line, set(event.members) & failed
-                failed = set()
-                silent -= set(event.members)  # a member has a link, even if no line has reported its return
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:

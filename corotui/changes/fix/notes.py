@@ -1,0 +1,39 @@
+"""Notes the cause of a fixed problem in the nodes' journals, where a colleague's `corotui why` finds it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.kept_causes import kept_cause, note_text
+from corotui.directory.lock import operator_name
+from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.remote_script import RemoteScript
+
+_MAX_NOTES = 5
+_SCRIPT = RemoteScript(
+    """
+operator=$2 seconds=$3
+shift 3
+while [ "$#" -ge 2 ]; do
+    limit 3 logger -t corotui "corotui fix: $1, user $operator, took $seconds s. $2"
+    shift 2
+done
+""",
+    name="note",
+    timeout=5.0,
+    reuse_shell=True,
+)
+
+
+async def note_fixes(shells: Shells, findings: Sequence[Finding], began: float) -> None:
+    """Note each error that the doctor has diagnosed. The fix has succeeded, so a node that fails here is ignored."""
+    words = []
+    for finding in findings[:_MAX_NOTES]:
+        if finding.role is Role.PROBLEM and finding.severity is Severity.ERROR and finding.chosen_remedies:
+            words += [finding.code, note_text(kept_cause(finding, began), finding.chosen_remedies[0].title)]
+    if words:
+        seconds = f"{max(0.0, time.time() - began):.0f}"
+        await on_nodes(shells, lambda shell: _SCRIPT.run(shell, operator_name(), seconds, *words))

@@ -1,0 +1,173 @@
+"""Gives each incident the cause that the doctor diagnosed while it lasted. The rule may long be gone. Pure.
+
+The monitor stores a diagnosis in the history, and a fix notes it in the nodes' journals. It belongs to an incident if
+its time fits, and if it breaks what has failed, by the dependencies in `assessment.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+from typing import TYPE_CHECKING, Final
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.phrasing import excerpt
+from corotui.cluster.subject import Part, Subject, subjects_on
+from corotui.cluster.text import one_line, outgoing_text
+from corotui.diagnosis.doctor.assessment import explains
+from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.incidents.model import (
+    Incident,
+    IncidentReport,
+    KeptCause,
+    PreventionKind,
+    TriggerKind,
+    UnknownKind,
+)
+from corotui.monitor.event_kinds import EventKind
+from corotui.patterns import regex
+from corotui.stack.logs.model import LogEvent
+
+if TYPE_CHECKING:
+    from corotui.monitor.model import RingEvent
+
+EARLY_DIAGNOSIS: Final = 10.0
+"""The seconds by which a diagnosis may precede the first line of its incident."""
+_LATE_DIAGNOSIS = 15.0  # seconds after the recovery in which a diagnosis that began before it may end
+_AT_THE_TIME = 600.0  # seconds; what is diagnosed later may have begun after the incident
+_MAX_TEXT = 250  # characters; a note must fit into a log line
+_NOTE = regex(r"(Certain|Likely) cause on ([^:]{1,200}): (.+?) \| Evidence: (.*?) ?\| Fix: (.+)")
+_PARTS = {
+    **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
+    **dict.fromkeys((TriggerKind.PACKETS_REJECTED, TriggerKind.RECEIVE_FAILED), Part.DELIVERY),
+    **dict.fromkeys((TriggerKind.UNREACHABLE, TriggerKind.PAUSE_OR_NETWORK, TriggerKind.UNKNOWN), Part.MEMBERSHIP),
+    **dict.fromkeys((TriggerKind.DAEMON_DIED, TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE), Part.COROSYNC),
+    TriggerKind.SILENT: Part.MACHINE,
+    TriggerKind.PAUSE: Part.SCHEDULING,
+    TriggerKind.QDEVICE_LOST: Part.DEVICE_VOTE,
+    TriggerKind.VOTES_LOST: Part.QUORUM,
+}
+"""The part whose failure the logs show. Only a finding that breaks this part can be the cause."""
+_ONLY_SYMPTOMS = (Part.MACHINE, Part.LINK, Part.MEMBERSHIP, Part.QUORUM, Part.SCHEDULING)
+"""Findings about these parts say no more than the logs do."""
+_HARDWARE = (Part.PORT, Part.INTERFACE, Part.LINK_STABILITY, Part.PATH, Part.DELIVERY)
+_FOR_HARDWARE = (PreventionKind.ADD_LINK, PreventionKind.SEPARATE_LINKS, PreventionKind.CHECK_INTERFACE)
+_ANSWERED = (UnknownKind.WHERE_PACKETS_LOST, UnknownKind.WHY_UNREACHABLE)
+
+
+def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
+    """Return what failed first according to the logs, or nothing if no finding could explain the trigger."""
+    part = _PARTS.get(incident.trigger.kind)
+    if part is None:
+        return ()
+    nodes = (incident.trigger.node,) if incident.trigger.node else incident.nodes
+    witnesses = sorted({entry.event.node for entry in incident.timeline})
+    if part is Part.DELIVERY and len(witnesses) == 2:  # the logs of two nodes cannot show which end has failed
+        nodes = tuple(witnesses)
+    return subjects_on(nodes or ("",), part)
+
+
+def kept_cause(finding: Finding, at: float) -> KeptCause:
+    """Return what is kept of a finding, without secrets."""
+    proof = finding.evidence[0].text if finding.evidence else ""
+    nodes = tuple(sorted(affected_nodes(finding)))
+    return KeptCause(finding.code, _kept(finding.what.removesuffix(".")), nodes, at, finding.certain, _kept(proof))
+
+
+def _kept(text: str) -> str:
+    return excerpt(one_line(outgoing_text(text), limit=4 * _MAX_TEXT), _MAX_TEXT)
+
+
+def note_text(cause: KeptCause, fix: str) -> str:
+    """Return the diagnosis as it is noted on the nodes. `_NOTE` reads it, so never reword it."""
+    certainty = "Certain" if cause.is_certain else "Likely"
+    nodes = " ".join(cause.nodes[:4]) or "-"
+    return f"{certainty} cause on {nodes}: {cause.title} | Evidence: {cause.proof} | Fix: {_kept(fix)}"
+
+
+def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -> IncidentReport:
+    """Return the report with the diagnoses from its notes and from the monitor's events."""
+    causes = sorted((*_noted(report.fix_notes), *_monitored(events)), key=lambda cause: cause.at)
+    if not causes:
+        return report
+    incidents = report.incidents
+    completed = []
+    for position, incident in enumerate(incidents, 1):
+        until = _end(incident, incidents[position:])
+        during = [cause for cause in causes if incident.start - EARLY_DIAGNOSIS <= cause.at <= until]
+        completed.append(_with_cause(incident, during))
+    return replace(report, incidents=tuple(completed))
+
+
+def _noted(notes: Iterable[LogEvent]) -> Iterator[KeptCause]:
+    for note in notes:
+        if match := _NOTE.fullmatch(note.detail):
+            certainty, nodes, title, proof, fix = match.groups()
+            names = tuple(name for name in nodes.split() if name != "-")
+            began = note.at - (note.seconds or 0.0)
+            yield KeptCause(note.action, title, names, began, certainty == "Certain", proof, fix, note.user, began)
+
+
+def _monitored(events: Iterable[RingEvent]) -> Iterator[KeptCause]:
+    """A problem with a link number has left the other links working, so it has cost no node its membership."""
+    for event in events:
+        fields = event.fields
+        if event.kind is EventKind.DIAGNOSED and fields.code and fields.title and fields.link is None:
+            nodes = fields.nodes or ((event.node,) if event.node else ())
+            yield KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
+
+
+def _end(incident: Incident, later: Sequence[Incident]) -> float:
+    """Return until when a diagnosis can be about the incident."""
+    following = (other.start for other in later if not set(other.nodes).isdisjoint(incident.nodes))
+    until = next(following, inf)
+    joins = [entry.at for entry in incident.timeline if entry.event.joined and entry.at > incident.start]
+    has_kept_members = not any(entry.event.left for entry in incident.timeline)
+    if has_kept_members or (joins and not incident.fencings):
+        until = min(until, incident.end + _LATE_DIAGNOSIS)
+    return min(until, incident.end + _AT_THE_TIME) if incident.fencings else until
+
+
+def _with_cause(incident: Incident, causes: Sequence[KeptCause]) -> Incident:
+    subjects = failed_subjects(incident)
+    if not subjects:
+        return incident
+    part = subjects[0].part
+    # The logs explain a stop or a crash well. A diagnosis adds only why the node did not come back.
+    is_trigger = part is not Part.COROSYNC
+    if not is_trigger:
+        subjects = subjects_on(incident.nodes, Part.MEMBERSHIP)
+    if part is Part.MEMBERSHIP:  # a fencing stops the node's daemons itself
+        causes = [cause for cause in causes if all(cause.at < fencing.at for fencing in incident.fencings)]
+    fitting = [cause for cause in causes if _explains(cause, subjects)]
+    if not fitting:
+        return incident
+    first = next((cause for cause in fitting if cause.is_certain), fitting[0])
+    same = [cause for cause in fitting if cause.code == first.code and cause.fix]
+    if same:
+        first = replace(first, fix=same[0].fix, fixed_by=same[0].fixed_by, fixed_at=same[0].fixed_at)
+    is_certain = first.is_certain and (not is_trigger or first.at - incident.start <= _AT_THE_TIME)
+    incident = replace(incident, diagnosis=replace(first, is_certain=is_certain, is_trigger=is_trigger))
+    return _without_guesses(incident, first) if is_trigger else incident
+
+
+def _explains(cause: KeptCause, subjects: tuple[Subject, ...]) -> bool:
+    part = part_of(cause.code)
+    if part in _ONLY_SYMPTOMS or cause.code == "daemon-stopped":
+        return False
+    finding = Finding(Severity.ERROR, cause.code, cause.title, about=subjects_on(cause.nodes or ("",), part))
+    is_same_part = part is subjects[0].part and not set(finding.about).isdisjoint(subjects)
+    return is_same_part or explains(finding, Finding(Severity.ERROR, "", "", about=subjects))
+
+
+def _without_guesses(incident: Incident, cause: KeptCause) -> Incident:
+    """A second link does not help against a firewall rule or a wrong key."""
+    useless = {PreventionKind.READ_LOG}
+    if part_of(cause.code) not in _HARDWARE:
+        useless.update(_FOR_HARDWARE)
+    return replace(
+        incident,
+        prevention=tuple(item for item in incident.prevention if item.kind not in useless),
+        unknowns=tuple(item for item in incident.unknowns if item.kind not in _ANSWERED),
+    )

@@ -1,0 +1,90 @@
+"""Decides for which periods a node's log is complete. A silent log is not a calm ring. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from dataclasses import replace
+from operator import attrgetter
+
+from corotui.classes import dataclass
+from corotui.monitor.model import NodeView
+from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.model import Period
+from corotui.monitor.stability.ring_log import NodeLog
+from corotui.monitor.tools import ring_sequence
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+
+_SILENT_PRIORITIES = ("warning", "err", "error", "crit", "alert", "emerg")
+_JOURNAL_DELAY = 1.0  # seconds until a line of corosync can be read
+
+
+@dataclass(frozen=True, slots=True)
+class ObservedRun:
+    """A period in which corosync ran on a node without a restart, and of which no line is missing."""
+
+    since: float
+    until: float
+    events: Sequence[LogEvent]
+    is_current: bool = False
+    """True if it lasts, so that the node's view is its last state."""
+
+    @property
+    def period(self) -> Period:
+        return Period(self.since, self.until)
+
+
+def logs_to_journal(view: NodeView, log: NodeLog) -> bool:
+    """corosync logs a token loss as a notice (totemsrp.c). Its unit usually discards stderr."""
+    if view.settings.get("logging.to_syslog") in ("no", "off"):
+        return False
+    if view.running and log.is_silent:
+        return False
+    return view.settings.get("logging.syslog_priority") not in _SILENT_PRIORITIES
+
+
+def observed_runs(lines: RingLines, view: NodeView, log: NodeLog) -> list[ObservedRun]:
+    """Return the runs, oldest first. Before a crash or missing lines, a run ends with its last line."""
+    events = lines.find(None, log.since, node=log.node)
+    resumptions = {bisect_left(events, at, key=attrgetter("at")): at for at in log.suppressed}
+    runs = []
+    began: float | None = log.since
+    own: list[LogEvent] = []
+    for position, event in enumerate((*events, None)):
+        is_start = event is not None and event.kind is LogKind.COROSYNC_STARTED
+        if began is not None and (is_start or position in resumptions):
+            runs.append(_until_last_line(began, own))
+            began = resumptions.get(position)
+            own = []
+        if event is None:
+            break
+        if is_start:
+            began = event.at
+        if began is not None:
+            own.append(event)
+        if began is not None and event.kind is LogKind.COROSYNC_STOPPING:
+            runs.append(_until_last_line(began, own))
+            began = None
+            own = []
+    if began is not None:
+        last = _until_last_line(began, own)
+        is_current = view.running and not _lacks_membership(view, log, own)
+        runs.append(replace(last, until=log.until, is_current=True) if is_current else last)
+    return runs
+
+
+def _until_last_line(began: float, events: Sequence[LogEvent]) -> ObservedRun:
+    return ObservedRun(began, events[-1].at if events else began, events)
+
+
+def _lacks_membership(view: NodeView, log: NodeLog, events: Sequence[LogEvent]) -> bool:
+    """True if corosync is in a newer ring than its log shows. Each lost token and each change of members forms one."""
+    if view.taken_at > log.until + _JOURNAL_DELAY:
+        return False
+    rings = [event.ring for event in events if event.kind is LogKind.MEMBERSHIP]
+    logged = ring_sequence(rings[-1] if rings else log.older_ring)
+    current = ring_sequence(view.ring_id)
+    if logged is None or current is None or (log.suppressed and not rings):
+        return False
+    return logged < current

@@ -1,0 +1,94 @@
+"""Finds the disturbances of the whole cluster: losses of quorum, and a ring that keeps re-forming. Pure."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+
+from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind, Interval, IntervalKind, Period, united
+from corotui.stack.logs.kinds import LogKind
+
+_SAME_CHANGE = 1.0  # seconds from a new membership until its quorum is logged
+_SERIES_GAP = 60.0  # seconds between two memberships of one series
+_RINGS_PER_NODE = 5
+"""A restart forms up to three memberships, so that a rolling change stays below this."""
+_FEWEST_RINGS = 20
+_RINGS_PER_LOSS = 4
+_SINCE = attrgetter("since")
+
+
+def quorum_losses(lines: RingLines, intervals: Sequence[Interval]) -> Iterator[Disturbance]:
+    """Yield the periods that began with a logged loss of quorum, and in which no logged membership had quorum."""
+    without = [interval for interval in intervals if interval.kind is IntervalKind.NO_QUORUM]
+    rings = [interval for interval in intervals if interval.kind is IntervalKind.MEMBERSHIP]
+    for episode in united(Period(interval.since, interval.until) for interval in without):
+        own = without[bisect_left(without, episode.since, key=_SINCE) : bisect_left(without, episode.until, key=_SINCE)]
+        if not any(interval.has_onset for interval in own):
+            continue
+        quorate = [part for ring in rings if _overlaps(ring, episode) for part in _quorate_parts(ring, own)]
+        for period in _remainder(episode, quorate):
+            affected = [interval for interval in own if _overlaps(interval, period)]
+            # The majority forms its membership a little later than a node that is cut off.
+            is_handover = period != episode and period.until - period.since < lines.timeout(period.since)
+            has_onset = any(item.has_onset and abs(item.since - period.since) < _SAME_CHANGE for item in affected)
+            if has_onset and not is_handover:
+                yield _quorum_loss(lines, period, affected)
+
+
+def _overlaps(interval: Interval, period: Period) -> bool:
+    return interval.since < period.until and interval.until > period.since
+
+
+def _quorate_parts(ring: Interval, without: Sequence[Interval]) -> list[Period]:
+    of_members = [Period(item.since, item.until) for item in without if item.nodes[0] in ring.nodes]
+    parts = _remainder(Period(ring.since, ring.until), of_members)
+    return [part for part in parts if part.until - part.since > _SAME_CHANGE or not of_members]
+
+
+def _remainder(whole: Period, parts: Sequence[Period]) -> list[Period]:
+    """Return what is left of a period without some others."""
+    left = []
+    since = whole.since
+    for part in united(parts):
+        if part.since > since:
+            left.append(Period(since, min(part.since, whole.until)))
+        since = max(since, part.until)
+    left.append(Period(since, whole.until))
+    return [period for period in left if period.until > period.since]
+
+
+def _quorum_loss(lines: RingLines, period: Period, affected: Sequence[Interval]) -> Disturbance:
+    last = max(affected, key=attrgetter("until"))
+    has_ended = last.has_ended or last.until > period.until
+    seconds = round(period.until - period.since, 2) if has_ended else None
+    nodes = tuple(sorted({interval.nodes[0] for interval in affected}))
+    is_majority = 2 * len(nodes) > len(lines.setup.names)
+    return Disturbance(DisturbanceKind.QUORUM_LOST, period.since, seconds, () if is_majority else nodes)
+
+
+def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
+    """Yield each series of more memberships than token losses and a restart of every node would explain."""
+    first_logged: dict[object, float] = {}
+    for event in lines.find(LogKind.MEMBERSHIP):
+        if event.ring and not _is_own_start(lines, event.node, event.at):
+            first_logged.setdefault(event.ring, event.at)
+    times = sorted(first_logged.values())
+    fewest = max(_FEWEST_RINGS, _RINGS_PER_NODE * len(lines.setup.names))
+    began = 0
+    for position, at in enumerate(times, 1):
+        if position < len(times) and times[position] - at <= _SERIES_GAP:
+            continue
+        since = times[began]
+        explained = _RINGS_PER_LOSS * sum(since - _SERIES_GAP <= loss.at <= at for loss in losses)
+        if position - began - explained >= fewest:
+            yield Disturbance(DisturbanceKind.REFORMING, since, round(at - since, 2))
+        began = position
+
+
+def _is_own_start(lines: RingLines, node: str, at: float) -> bool:
+    """True for the membership that a starting corosync forms alone. It disturbs no other node."""
+    earlier = lines.find(LogKind.MEMBERSHIP, at - _SERIES_GAP, at, node)[:-1]
+    since = earlier[-1].at if earlier else at - _SERIES_GAP
+    return bool(lines.find(LogKind.COROSYNC_STARTED, since, at, node))

@@ -1,0 +1,33 @@
+"""Notices that monitoring was suspended, as when the operator's laptop sleeps. Pure."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+LONGEST_PAUSE: Final = 3.0
+"""Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
+_CATCHING_UP = 10.0  # seconds in which the nodes' queued reports arrive, and lost connections are opened again
+
+
+def longest_pause(interval: float) -> float:
+    """Return how many seconds may pass without a cluster state, if the polling interval is `interval` seconds."""
+    return LONGEST_PAUSE + 2 * interval
+
+
+class Suspensions:
+    """Follows the times of the cluster states."""
+
+    def __init__(self, interval: float) -> None:
+        self._longest_pause = longest_pause(interval)
+        self._seen_at: float | None = None
+        self._resumed_at = -inf
+
+    def note(self, now: float) -> None:
+        if self._seen_at is not None and abs(now - self._seen_at) > self._longest_pause:
+            self._resumed_at = now
+        self._seen_at = now
+
+    def is_catching_up(self, at: float) -> bool:
+        """True if a change that is seen at this time may have happened at any time during a suspension."""
+        return 0 <= at - self._resumed_at < _CATCHING_UP

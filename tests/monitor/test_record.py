@@ -1,0 +1,201 @@
+"""The record of the past: what happened is drawn and counted once, and a silent log is not a calm ring."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.directory.directory import Directory
+from corotui.monitor.events import ChangeTracker
+from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.history.store import stored_past
+from corotui.monitor.overview.model import make_overview
+from corotui.monitor.stability.assessment import assess, logged_past, stability_of
+from corotui.monitor.stability.merging import merged_past
+from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, IntervalKind, Period, RingPast
+from corotui.monitor.stability.samples import SampledPast
+from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
+from corotui.monitor.symptoms import symptoms_of
+from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
+from tests.support.stability import failed_link, node_log, with_past
+
+NO_QUORUM = "[QUORUM] This node is within the non-primary component and will NOT provide any services."
+QUORUM = "[QUORUM] This node is within the primary component and will provide service."
+IDS = {"node1": 1, "node2": 2, "node3": 3}
+
+
+def links(age: float, peers: list[int], state: str, numbers: tuple[int, ...] = (0, 1)) -> list[tuple[float, str]]:
+    prefix = "link" if state == "down" else "rx"
+    return [(age, f"[KNET  ] {prefix}: host: {peer} link: {link} is {state}") for peer in peers for link in numbers]
+
+
+def cut_off(peers: list[int], ring: str, *, keeps_quorum: bool = False) -> list[tuple[float, str]]:
+    """Return a node's log of a cut that began 310 s ago, and that cost 20 s of membership."""
+    ids = " ".join(map(str, peers))
+    lost = [(900.0, formed("1.a")), *links(306, peers, "down"), (304.4, LOST), (300.0, formed(ring, f" left: {ids}"))]
+    back = [*links(281, peers, "up"), (280.0, formed("1.12", f" joined: {ids}"))]
+    return [*lost, *back] if keeps_quorum else [*lost, (299.99, NO_QUORUM), *back, (279.99, QUORUM)]
+
+
+def switch_outage() -> dict[str, list]:
+    return {node: cut_off(sorted({1, 2, 3} - {own}), f"{own}.e") for node, own in IDS.items()}
+
+
+def of_kind(past: RingPast, kind: DisturbanceKind) -> list:
+    return [item for item in past.disturbances if item.kind is kind]
+
+
+def worst_marks(past: RingPast) -> dict[str, Mark]:
+    timeline = make_timeline(past, NAMES, (0,), Axis(NOW - 600, 60, 10), NOW)
+    return {lane.name: max(lane.marks) for lane in timeline.lanes}
+
+
+def test_switch_outage_marks_every_lane_and_counts_one_loss_of_quorum() -> None:
+    past = past_of(**switch_outage())
+    assert worst_marks(past) == dict.fromkeys((*NAMES, "link 0"), Mark.DOWN)
+    (loss,) = of_kind(past, DisturbanceKind.QUORUM_LOST)
+    assert (loss.nodes, loss.seconds, loss.is_planned) == ((), 20.0, False)
+    assert [item.cause for item in of_kind(past, DisturbanceKind.TOKEN_LOST)] == [DisturbanceCause.NETWORK]
+
+
+@pytest.mark.parametrize("delay", [-2.5, 0.0, 2.5])
+def test_isolated_node_costs_the_cluster_no_quorum(delay: float) -> None:
+    majority = [(age + delay * (age == 300.0), text) for age, text in cut_off([3], "1.e", keeps_quorum=True)]
+    past = past_of(node1=majority, node2=majority, node3=switch_outage()["node3"])
+    assert not of_kind(past, DisturbanceKind.QUORUM_LOST)
+    assert [item.nodes for item in past.intervals if item.kind is IntervalKind.NO_QUORUM] == [("node3",)]
+
+
+def test_log_of_one_node_claims_its_own_loss_of_quorum_only() -> None:
+    (loss,) = of_kind(past_of(node3=switch_outage()["node3"]), DisturbanceKind.QUORUM_LOST)
+    assert loss.nodes == ("node3",)
+
+
+def test_stop_of_the_majority_is_a_planned_loss_of_quorum() -> None:
+    last = [(200.0, formed("1.e", " left: 3")), (190.0, formed("1.12", " left: 2")), (189.99, NO_QUORUM)]
+    past = past_of(node1=last, node2=[last[0], (190.2, STOPPING)], node3=[(200.2, STOPPING)])
+    assert [item.is_planned for item in of_kind(past, DisturbanceKind.QUORUM_LOST)] == [True]
+    assert not assess(RING, {}, past, NOW).is_unstable
+
+
+def test_path_to_a_dead_node_is_not_a_failed_link() -> None:
+    majority = cut_off([3], "1.e", keeps_quorum=True)
+    past = past_of(node1=majority, node2=majority, node3=[majority[0], (281.5, STARTED), majority[-1]])
+    assert worst_marks(past)["link 0"] is Mark.CALM
+
+
+def test_record_is_stored_once_and_outlives_the_journals(tmp_path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    past = past_of(**switch_outage())
+    write(directory, past, past_of(node1=switch_outage()["node1"]), past_of(node1=[], node2=[], node3=[]), past)
+    stored = stored_past(directory, NOW - 3600, NOW, 60)
+    assert set(stored.intervals) == set(past.intervals)
+    assert stored.disturbances == past.disturbances
+
+
+def test_logs_of_all_nodes_correct_a_one_sided_view_in_either_order() -> None:
+    complete, alone = past_of(**switch_outage()), past_of(node1=switch_outage()["node1"])
+    assert of_kind(alone, DisturbanceKind.ABSENCE)
+    assert merged_past(complete, alone).disturbances == complete.disturbances
+    assert merged_past(alone, complete).disturbances == complete.disturbances
+
+
+def test_counts_do_not_depend_on_who_answers() -> None:
+    logs = {node: [] for node in NAMES}
+    for age, victim in ((900, "node2"), (700, "node3"), (500, "node2"), (300, "node3")):
+        for node in NAMES:
+            peers = sorted({1, 2, 3} - {IDS[node]}) if node == victim else [IDS[victim]]
+            logs[node] += [*links(age, peers, "down", (1,)), *links(age - 8, peers, "up", (1,))]
+    complete = past_of(**logs)
+    alone = past_of(node1=logs["node1"])
+    assert merged_past(complete, alone).disturbances == complete.disturbances
+    assert not assess(RING, {}, alone, NOW).flapping, "node1 is an end of every path that it logs"
+
+
+def flapping_ring(*ages: float, is_down: bool):
+    views = []
+    for view in RING.nodes:
+        failed = [link for link in view.links if is_down and link.link == 0 and "node3" in (view.name, link.peer)]
+        own = [replace(link, connected=link not in failed) for link in view.links]
+        views.append(replace(view, links=tuple(own)))
+    return with_past(replace(RING, nodes=tuple(views)), NOW, *(failed_link("node3", 0, NOW - age, 8) for age in ages))
+
+
+def test_flapping_link_has_one_headline_and_one_symptom_whether_it_is_up_or_down() -> None:
+    up, down = (flapping_ring(250, 130, 10, is_down=is_down) for is_down in (False, True))
+    assert cluster_health(up).has(HealthKind.UNSTABLE)
+    assert make_overview(up).troubles == make_overview(down).troubles
+    assert symptoms_of(up) == symptoms_of(down) != frozenset()
+
+
+def test_link_that_has_stopped_flapping_is_unstable_but_no_symptom() -> None:
+    ring = flapping_ring(3000, 2900, 2800, is_down=False)
+    assert cluster_health(ring).has(HealthKind.UNSTABLE)
+    assert not symptoms_of(ring)
+    assert not cluster_health(flapping_ring(130, 10, is_down=False)).problems
+
+
+@pytest.mark.parametrize(("rings", "found"), [(47, 1), (9, 0)])
+def test_ring_that_keeps_reforming_is_named_but_a_rolling_restart_is_not(rings: int, found: int) -> None:
+    lines = [(400.0 - 6 * number, formed(f"1.{16 + 4 * number:x}")) for number in range(rings)]
+    assert len(of_kind(past_of(node1=lines, node2=lines), DisturbanceKind.REFORMING)) == found
+
+
+def with_ring_id(ring_id: str):
+    return replace(RING, nodes=tuple(replace(view, ring_id=ring_id, taken_at=NOW) for view in RING.nodes))
+
+
+def line(age: float, text: str, program: str = "corosync[7]") -> str:
+    return f"{NOW - age:.6f} node1 {program}: {text}"
+
+
+SUPPRESSED = line(600, "Suppressed 412 messages from corosync.service", "systemd-journald[20]")
+
+
+@pytest.mark.parametrize(
+    ("text", "observed"),
+    [
+        pytest.param(f"older {line(9000, formed('1.12'))}", [(3600, 0)], id="same-ring"),
+        pytest.param(f"older {line(9000, formed('1.a'))}", [], id="newer-ring"),
+        pytest.param(line(900, formed("1.a")), [(3600, 900)], id="last-ring-is-missing"),
+        pytest.param(f"older {NOW - 7200:.0f}", [], id="no-line-since-the-start"),
+        pytest.param(f"older {NOW - 9e6:.0f}", [(3600, 0)], id="journal-is-younger-than-corosync"),
+        pytest.param("older failed", [(3600, 0)], id="search-timed-out"),
+        pytest.param(f"{line(900, formed('1.12'))}\n{SUPPRESSED}", [(3600, 900), (600, 0)], id="rate-limit"),
+        pytest.param(f"{line(900, formed('1.12'))}\n{line(99, STARTED, 'corosync[8]')}", [(3600, 0)], id="test-run"),
+    ],
+)
+def test_quiet_log_is_believed_only_as_far_as_corosync_agrees(text: str, observed: list) -> None:
+    stability = stability_of(with_ring_id("1.12"), {"node1": node_log("node1", text, NOW)}, RingPast(), NOW)
+    assert stability.observed == tuple(Period(NOW - since, NOW - until) for since, until in observed)
+
+
+def test_loss_of_quorum_does_not_last_through_suppressed_lines() -> None:
+    text = "\n".join([line(900, formed("1.e", " left: 2 3")), line(899.9, NO_QUORUM), SUPPRESSED])
+    past = logged_past(with_ring_id("1.12"), {"node1": node_log("node1", text, NOW)})
+    assert all(interval.until <= NOW - 899 for interval in past.intervals)
+
+
+def sampled(times: list[float], *, lost_from: int) -> SampledPast:
+    samples = SampledPast(1.0)
+    for position, at in enumerate(times):
+        is_lost = position >= lost_from
+        views = tuple(replace(view, token_losses=int(is_lost), quorate=not is_lost) for view in RING.nodes)
+        samples.observe(replace(RING, nodes=views), ("node1",), at)
+    return samples
+
+
+def test_samples_stand_in_for_a_missing_log() -> None:
+    samples = sampled([1, 2, 3, 4, 5], lost_from=2)
+    assert [item.at for item in samples.unlogged_losses((), 5)] == [3]
+    (interval,) = (item for item in samples.intervals() if item.kind is IntervalKind.NO_QUORUM)
+    assert (interval.nodes, interval.since, interval.until, interval.has_ended) == (("node1",), 3, 5, False)
+
+
+def test_suspension_invents_no_loss_and_no_new_membership() -> None:
+    times = [1, 2, *range(200, 230)]
+    assert not sampled(times, lost_from=4).unlogged_losses((), 300)
+    tracker = ChangeTracker(patient=True, interval=1.0)
+    rings = (with_ring_id("1.12" if position < 4 else "1.1a") for position in range(len(times)))
+    assert not [event for ring, at in zip(rings, times, strict=True) for event in tracker.update(ring, at)]
