@@ -113,6 +113,17 @@ def test_counts_do_not_depend_on_who_answers() -> None:
     assert not assess(RING, {}, alone, NOW).flapping, "node1 is an end of every path that it logs"
 
 
+def test_pause_of_one_node_hides_no_failure_between_the_others() -> None:
+    pause = "[MAIN  ] Corosync main process was not scheduled for 6000.0000 ms (threshold is 2920.0000 ms)."
+    to_paused = [*links(304, [1], "down"), *links(298, [1], "up")]
+    logs = {
+        node: [*to_paused, *links(303, [peer], "down", (1,)), *links(295, [peer], "up", (1,))]
+        for node, peer in (("node2", 3), ("node3", 2))
+    }
+    (failure,) = of_kind(past_of(node1=[(300.0, pause)], **logs), DisturbanceKind.LINK_FAILURE)
+    assert (failure.link, failure.nodes) == (1, ("node2", "node3"))
+
+
 def flapping_ring(*ages: float, is_down: bool):
     views = []
     for view in RING.nodes:

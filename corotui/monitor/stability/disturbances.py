@@ -194,11 +194,10 @@ def _link_failures(
 ) -> Iterator[Disturbance]:
     """Yield the failures that are not the effect of a pause, a lost node or a stop."""
     failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
+    failures = [event for event in failures if not _is_to_paused_node(lines, event)]
     down_until: dict[object, float] = {}
     for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + _SLACK):
         at = group[0].at
-        if paused_nodes(lines, at - lines.timeout(at) / 2, at):
-            continue
         ends = [_recovery(lines, event) for event in group]
         seconds = None if inf in ends else round(max(ends) - at, 2)
         failure = with_suspects(lines, Disturbance(DisturbanceKind.LINK_FAILURE, at, seconds), at, group)
@@ -216,6 +215,13 @@ def _recovery(lines: RingLines, failure: LogEvent) -> float:
         event.at for event in lines.find(LogKind.LINK_UP, failure.at, node=failure.node) if lines.path(event) == path
     )
     return next(own, None) or (inf if path in lines.setup.down else failure.at)
+
+
+def _is_to_paused_node(lines: RingLines, failure: LogEvent) -> bool:
+    """A ring of corosync 2 has no ends, so any pause explains its failure."""
+    paused = paused_nodes(lines, failure.at - lines.timeout(failure.at), failure.at)
+    ends = lines.path(failure)[1:]
+    return any(node in ends or not any(ends) for node in paused)
 
 
 def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[Disturbance]) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from math import inf
 
 from corotui.monitor.stability.lines import RingLines
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, outlasts_pause
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, outlasts_pause
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -37,7 +37,8 @@ def with_suspects(
     lines: RingLines, item: Disturbance, since: float, failures: Sequence[LogEvent], departed: Sequence[str] = ()
 ) -> Disturbance:
     """Return a disturbance with its nodes, link and cause. It began at `since`, and `failures` are its failed links."""
-    if paused := paused_nodes(lines, since, item.at):
+    paused = paused_nodes(lines, since, item.at)
+    if paused and item.kind is not DisturbanceKind.LINK_FAILURE:  # the paths to a paused node are no link failures
         return replace(item, nodes=paused, cause=DisturbanceCause.PAUSE)
     nodes = common_nodes(lines, failures) if failures else tuple(departed)
     until = inf if item.seconds is None else since + item.seconds

@@ -18,6 +18,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import outgoing_json
+from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.causes import general_checks
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.errors import NodeUnreachableError
@@ -360,6 +361,15 @@ async def test_frozen_daemon_is_resumed(
     assert (finding.code, finding.certain) == ("daemon-hung", True)
     assert mechanism in finding.what
     assert finding.remedies[0].shown_commands == commands
+
+
+async def test_daemons_that_all_hang_are_only_suspected_and_a_network_fault_explains_them(nodes: Nodes) -> None:
+    for node in nodes.values():
+        for name in ("cmap", "stats", "cfgtool", "quorumtool"):
+            node.ring[name] = (124 if name == "cmap" else 125, "")
+    hung = await only_error(nodes)
+    assert (hung.code, hung.certain) == ("daemon-hung", False)
+    assert explains(Finding(Severity.ERROR, "route-missing", "", "node1"), hung)
 
 
 async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:

@@ -238,7 +238,7 @@ def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     why = "The daemon may be stuck forming a membership (check the MTU), or it may have failed internally."
     if node.is_frozen:
         what, why, remedy = _explain_frozen(node)
-    yield Finding(
+    finding = Finding(
         Severity.ERROR,
         "daemon-hung",
         what,
@@ -249,6 +249,16 @@ def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         certain=bool(node.processes),
         breaks=(Subject(Part.QUERIES, node.name),),
     )
+    if _do_all_hang(context):
+        # The tools block while a membership forms, so a fault of the network is likelier than one in each daemon.
+        breaks = (*finding.breaks, Subject(Part.COROSYNC, node.name))
+        finding = replace(finding, certain=False, about=(Subject(Part.LINK),), breaks=breaks)
+    yield finding
+
+
+def _do_all_hang(context: DiagnosisContext) -> bool:
+    running = [node for node in context.nodes if node.view.running]
+    return len(running) > 1 and all(node.view.hung and not node.is_frozen for node in running)
 
 
 def _explain_frozen(node: NodeEvidence) -> tuple[str, str, Remedy]:

@@ -74,6 +74,7 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
                 for name, latency in slow[ends].items()
             ),
             remedies=(Remedy(f"relieve link {outage.link}", privileged=False, manual=manual),),
+            certain=not any(node.view.hung for node in context.nodes),  # a stalled peer answers late too
             breaks=(Subject(Part.AGREEMENT),),
             links=(outage.link,),
         )

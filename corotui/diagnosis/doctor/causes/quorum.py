@@ -68,8 +68,8 @@ def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
 def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
     """`not-expected`, `votes-differ`: the cluster has members or votes that the cluster directory does not define.
 
-    While links are down, the membership is changing and the vote counts may be stale. `votes-differ` is then omitted if
-    another error explains the state.
+    While links are down, the membership is changing and the vote counts may be stale. `votes-differ` then has no fix,
+    and is omitted if another error explains the state.
     """
     settled = all(link.connected for node in context.nodes for link in node.view.links)
     for finding in context.ring.findings:
@@ -80,8 +80,10 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
             )
             remedy = Remedy(f"remove {finding.node} from the cluster, or add it to cluster.toml", manual=manual)
             yield replace(finding, remedies=(remedy,))
-        elif finding.code == VOTES_DIFFER and (settled or not context.has_error):
-            yield replace(finding, certain=settled, remedies=_reload_votes(context))
+        elif finding.code == VOTES_DIFFER and settled:
+            yield replace(finding, remedies=_reload_votes(context))
+        elif finding.code == VOTES_DIFFER and not context.has_error:
+            yield replace(finding, severity=Severity.WARNING, certain=False, about=(Subject(Part.AGREEMENT),))
 
 
 def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
