@@ -5,6 +5,8 @@ from __future__ import annotations
 from math import inf
 from typing import Final
 
+from corotui.monitor.stability.model import Period
+
 LONGEST_PAUSE: Final = 3.0
 """Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
 _CATCHING_UP = 10.0  # seconds in which the nodes' queued reports arrive, and lost connections are opened again
@@ -22,12 +24,22 @@ class Suspensions:
         self._longest_pause = longest_pause(interval)
         self._seen_at: float | None = None
         self._resumed_at = -inf
+        self._suspended_at: float | None = None
 
     def note(self, now: float) -> None:
         if self._seen_at is not None and abs(now - self._seen_at) > self._longest_pause:
             self._resumed_at = now
+            self._suspended_at = self._suspended_at or self._seen_at
         self._seen_at = now
 
     def is_catching_up(self, at: float) -> bool:
         """True if a change that is seen at this time may have happened at any time during a suspension."""
         return 0 <= at - self._resumed_at < _CATCHING_UP
+
+    def take_missed(self, now: float) -> Period | None:
+        """Return the period of a suspension, once, when monitoring has caught up."""
+        if self._suspended_at is None or self.is_catching_up(now):
+            return None
+        missed = Period(self._suspended_at, self._resumed_at)
+        self._suspended_at = None
+        return missed

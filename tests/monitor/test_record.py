@@ -15,7 +15,9 @@ from corotui.monitor.stability.assessment import assess, logged_past, stability_
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, IntervalKind, Period, RingPast
 from corotui.monitor.stability.samples import SampledPast
+from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
+from corotui.monitor.suspensions import Suspensions
 from corotui.monitor.symptoms import symptoms_of
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
 from tests.support.stability import failed_link, node_log, with_past
@@ -210,3 +212,16 @@ def test_suspension_invents_no_loss_and_no_new_membership() -> None:
     tracker = ChangeTracker(patient=True, interval=1.0)
     rings = (with_ring_id("1.12" if position < 4 else "1.1a") for position in range(len(times)))
     assert not [event for ring, at in zip(rings, times, strict=True) for event in tracker.update(ring, at)]
+
+
+def test_losses_during_a_suspension_are_told_once_after_it() -> None:
+    suspensions = Suspensions(1.0)
+    missed = []
+    for at in (NOW - 400, *(NOW - 100 + second for second in range(30))):
+        suspensions.note(at)
+        missed.append(suspensions.take_missed(at))
+    (period,) = filter(None, missed)
+    assert period == Period(NOW - 400, NOW - 100)
+    stability = assess(RING, {}, past_of(**switch_outage()), NOW)
+    assert len(describe_missed(stability, period)) == 2
+    assert not describe_missed(stability, Period(NOW - 200, NOW))

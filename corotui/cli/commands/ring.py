@@ -35,8 +35,9 @@ from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
-from corotui.monitor.stability.text import loss_events, with_losses
+from corotui.monitor.stability.text import describe_missed, loss_events, with_losses
 from corotui.monitor.stability.timeline import Axis, make_axis, make_timeline
+from corotui.monitor.suspensions import Suspensions
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.workflow import Workflow
 
@@ -45,6 +46,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
     """Print cluster events until interrupted, or until the limit of --for or --count is reached."""
     last: Ring | None = None
     change_count = 0
+    suspensions = Suspensions(args.interval)
     needs_directory = "--record" if args.record else ""
     async with open_cluster(args, out, evaluate=False, needs_directory=needs_directory) as workflow:
         with suppress(TimeoutError):
@@ -61,6 +63,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                         if last is None:
                             print_ring(out, workflow.state.cluster.name, change, now=time.time())
                             out.data()
+                        _print_missed(suspensions, change, out)
                         last = change
                         continue
                     out.document({"event": "change", **change.to_json()})
@@ -73,6 +76,15 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                 if logs is not None:
                     logs.cancel()
     return exit_codes.UNREACHABLE if last is None else ring_exit_code(last)
+
+
+def _print_missed(suspensions: Suspensions, ring: Ring, out: Output) -> None:
+    """What the logs show about a suspension is a message and not an event, so it calls no hook."""
+    suspensions.note(time.time())
+    missed = suspensions.take_missed(time.time())
+    if missed is not None and ring.stability is not None:
+        for sentence in describe_missed(ring.stability, missed):
+            out.important(sentence)
 
 
 async def _print_logs(workflow: Workflow, out: Output) -> None:

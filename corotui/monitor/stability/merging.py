@@ -163,7 +163,7 @@ def _is_same(first: Interval, second: Interval) -> bool:
     if set(first.nodes).isdisjoint(second.nodes):
         return False
     if first.has_ended and second.has_onset:
-        return second.since < first.until
+        return second.since < first.until or second.since == first.since
     return second.since <= first.until + SAME_TIME
 
 

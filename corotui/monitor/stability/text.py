@@ -16,6 +16,7 @@ from corotui.monitor.stability.model import (
     DisturbanceCause,
     DisturbanceKind,
     FlappingLink,
+    Period,
     Stability,
 )
 
@@ -176,6 +177,17 @@ def describe_disturbance(item: Disturbance) -> Wording:
         case DisturbanceKind.REFORMING:
             text = f"the membership kept changing for {lasted}"
     return Wording(text, ", ".join(details))
+
+
+def describe_missed(stability: Stability, period: Period) -> list[str]:
+    """Return a sentence for each loss of the token, of a member or of quorum while monitoring was suspended."""
+    kinds = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE, DisturbanceKind.QUORUM_LOST)
+    sentences = []
+    for item in stability.past.disturbances:
+        if item.kind in kinds and period.since <= item.at <= period.until:
+            wording = describe_disturbance(item)
+            sentences.append(f"At {format_clock(item.at)}, while not monitored, {wording.text} ({wording.detail}).")
+    return sentences
 
 
 def loss_events(disturbances: Sequence[Disturbance]) -> list[RingEvent]:
