@@ -149,21 +149,39 @@ def _bursts(lines: RingLines) -> Iterator[Disturbance]:
 
 
 def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
-    departures = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
+    departures = _departures(lines)
     absent_until: dict[str, float] = {}
     for group in _simultaneous(departures, lambda _: 2 * _SLACK):
         at = group[0].at
         if all(at < absent_until.get(event.node, -inf) for event in group):
             continue  # only a node that is itself absent has lost the others
-        is_orderly = not _is_during_loss(lines, at, losses)
+        is_orderly = group[0].kind is LogKind.MEMBERSHIP and not _is_during_loss(lines, at, losses)
         for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
             if at < absent_until.get(node, -inf):
                 continue
             joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
+            if seconds is None and _leaves_again(lines, departures, group[0], node):
+                seconds = 0.0  # the line about its return is missing
             absent_until[node] = inf if seconds is None else at + seconds
             is_planned = is_orderly or _was_stopped(lines, node, at) or _is_tested(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
+
+
+def _departures(lines: RingLines) -> list[LogEvent]:
+    """Return the lines that name departed nodes. A missing leave message stands in for a membership without a line."""
+
+    def has_membership(event: LogEvent) -> bool:
+        return bool(lines.find(LogKind.MEMBERSHIP, event.at - 2 * _SLACK, event.at + _SLACK, event.node))
+
+    found = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
+    found += [event for event in lines.find(LogKind.LEAVE_MISSING) if not has_membership(event)]
+    return sorted(found, key=lambda event: event.at)
+
+
+def _leaves_again(lines: RingLines, departures: Sequence[LogEvent], first: LogEvent, node: str) -> bool:
+    later = (event for event in departures if event.node == first.node and event.at > first.at)
+    return any(node in map(lines.name, event.left) for event in later)
 
 
 def _was_stopped(lines: RingLines, node: str, left_at: float) -> bool:

@@ -24,7 +24,7 @@ from corotui.stack.logs.parser import parse_events, phrases_of
 _KINDS = (
     *(LogKind.TOKEN_LOST, LogKind.TOKEN_LATE, LogKind.PAUSE, LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.RETRANSMIT),
     *(LogKind.MEMBERSHIP, LogKind.COROSYNC_STOPPING, LogKind.CONFIG_RELOAD, LogKind.FAILOVER_TEST),
-    *(LogKind.COROSYNC_STARTED, LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED),
+    *(LogKind.COROSYNC_STARTED, LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED, LogKind.LEAVE_MISSING),
 )
 _RECENT_LIMITS = ("5000", "2")  # the entries and the seconds for the last hour; `status` waits for them
 _LIMITS = ("50000", "15")

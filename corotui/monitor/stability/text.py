@@ -170,13 +170,17 @@ def describe_disturbance(item: Disturbance) -> Wording:
             text = "many messages were retransmitted"
         case DisturbanceKind.ABSENCE:
             text = f"{item.node} left" if item.is_planned else f"{item.node} was lost"
-            details.append(f"absent for {lasted}" if lasted else "not back yet")
+            details.append("not back yet" if item.seconds is None else _describe_absence(item.seconds))
         case DisturbanceKind.QUORUM_LOST:
             text = f"{format_list(item.nodes, most=3) or 'the cluster'} lost quorum"
             details.append(f"without quorum for {lasted}" if lasted else "no end is logged")
         case DisturbanceKind.REFORMING:
             text = f"the membership kept changing for {lasted}"
     return Wording(text, ", ".join(details))
+
+
+def _describe_absence(seconds: float) -> str:
+    return f"absent for {format_duration(seconds)}" if seconds else "its return is not logged"
 
 
 def describe_missed(stability: Stability, period: Period) -> list[str]:

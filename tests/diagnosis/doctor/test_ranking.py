@@ -671,6 +671,14 @@ async def test_repeated_node_loss_is_reported_after_rejoin(nodes: Nodes) -> None
     assert "lost-lately" not in [result.code for result in await findings(nodes)], "a current error hides it"
 
 
+async def test_missing_leave_messages_count_if_the_memberships_are_not_logged(nodes: Nodes) -> None:
+    failed = "[TOTEM ] Failed to receive the leave message. failed: 2"
+    for name in ("node1", "node3"):
+        nodes[name].doctor["journal"] = logged(130, 100, 70, text=failed)
+    [found] = await findings(nodes)
+    assert (found.code, found.node, found.severity) == ("lost-lately", "node2", Severity.WARNING)
+
+
 async def test_clean_stop_without_leave_message_does_not_count_as_a_lost_node(nodes):
     nodes["node1"].doctor["journal"] = journal_of(*dropped_out("2", 70))
     assert codes(await findings(nodes)) == [("lost-lately", "node2")]

@@ -221,6 +221,12 @@ class SimulatedConnections:
             self._shells[name] = SimulatedShell(self._workstation, name, machine)
         return self._shells[name]
 
+    def current_shell(self, name: str) -> SimulatedShell | NodeUnreachableError:
+        shell = self._shells.get(name)
+        if shell is None or shell.is_closed:
+            return NodeUnreachableError("the SSH connection was lost", node=name, stage="run")
+        return shell
+
     async def disconnect(self, name: str) -> None:
         if name in self._shells:
             self._shells[name].is_closed = True
