@@ -262,7 +262,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
         elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
-            what = f"corosync on {view.name} is running but did not respond within 5 s."
+            what = f"corosync on {view.name} is running, but one of its tools did not answer within 5 s."
             evidence = (Evidence(view.error, view.name),) if view.error else ()
             findings.append(Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence))
         elif view.error_reason is ErrorReason.NOT_INSTALLED and not view.corosync_version:

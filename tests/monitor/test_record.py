@@ -20,7 +20,7 @@ from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
 from corotui.monitor.suspensions import Suspensions
 from corotui.monitor.symptoms import symptoms_of
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
-from tests.support.stability import failed_link, node_log, with_past
+from tests.support.stability import failed_link, node_log, paused, with_past
 
 NO_QUORUM = "[QUORUM] This node is within the non-primary component and will NOT provide any services."
 QUORUM = "[QUORUM] This node is within the primary component and will provide service."
@@ -67,6 +67,17 @@ def test_isolated_node_costs_the_cluster_no_quorum(delay: float) -> None:
     past = past_of(node1=majority, node2=majority, node3=switch_outage()["node3"])
     assert not of_kind(past, DisturbanceKind.QUORUM_LOST)
     assert [item.nodes for item in past.intervals if item.kind is IntervalKind.NO_QUORUM] == [("node3",)]
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_loss_of_the_second_node_costs_quorum_whatever_that_node_does_meanwhile(is_restarted: bool) -> None:
+    first = [(400.0, formed("1.e", " left: 2"))]
+    alone = [(400.0, formed("2.e", " left: 1 3")), (399.99, NO_QUORUM), (270.0, formed("1.1a")), (269.99, QUORUM)]
+    survivor = [*first, (304.4, LOST), (300.0, formed("1.12", " left: 3")), (299.99, NO_QUORUM), *alone[-2:]]
+    fenced = [(303.0, STARTED), (302.5, formed("3.11", " joined: 3")), (275.0, STOPPING)]
+    past = past_of(node1=survivor, node2=alone, node3=[*first, *(fenced if is_restarted else [(309.0, STOPPING)])])
+    (loss,) = of_kind(past, DisturbanceKind.QUORUM_LOST)
+    assert (loss.nodes, loss.seconds) == ((), 30.0)
 
 
 def test_log_of_one_node_claims_its_own_loss_of_quorum_only() -> None:
@@ -140,6 +151,12 @@ def test_flapping_link_has_one_headline_and_one_symptom_whether_it_is_up_or_down
     assert cluster_health(up).has(HealthKind.UNSTABLE)
     assert make_overview(up).troubles == make_overview(down).troubles
     assert symptoms_of(up) == symptoms_of(down) != frozenset()
+
+
+def test_earlier_token_loss_does_not_take_a_flapping_link_out_of_the_header() -> None:
+    ring = flapping_ring(250, 130, 10, is_down=True)
+    both = with_past(ring, NOW, *paused("node2", NOW - 900), *ring.stability.disturbances)
+    assert make_overview(both).troubles == make_overview(ring).troubles
 
 
 def test_link_that_has_stopped_flapping_is_unstable_but_no_symptom() -> None:

@@ -82,6 +82,7 @@ def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Pa
         wait_for_first_screen(ui)
         while "▸ Rollout" not in ui.screen.text:
             press_enter(ui)
+        wait_until_idle(ui)  # a key that is pressed while the plan appears does not run
         ui.press("Enter")
         ui.wait_for(PROMPT)
         ui.press("y")

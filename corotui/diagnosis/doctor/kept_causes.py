@@ -11,7 +11,7 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import CHANGED, COMPARED, Finding, Severity
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
@@ -70,7 +70,7 @@ def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
 
 def kept_cause(finding: Finding, at: float) -> KeptCause:
     """Return what is kept of a finding, without secrets."""
-    proof = finding.evidence[0].text if finding.evidence else ""
+    proof = next((item.text for item in finding.evidence if item.source not in (CHANGED, COMPARED)), "")
     nodes = tuple(sorted(affected_nodes(finding)))
     return KeptCause(finding.code, _kept(finding.what.removesuffix(".")), nodes, at, finding.certain, _kept(proof))
 

@@ -18,14 +18,20 @@ set -f
 
 # last_run DAEMON TAG: print the minute before the last line of a daemon that is not active.
 last_run() {
-    local last
+    local entry last since booted
     [ -d /run/systemd/system ] || return 127
     case $(limit 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
     journal_responds || return 125
-    last=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1 | sed -n 's/^__REALTIME_TIMESTAMP=//p')
+    entry=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1)
+    last=$(echo "$entry" | sed -n 's/^__REALTIME_TIMESTAMP=//p')
     [ -n "$last" ] || return 125
     last=${last%??????}
-    daemon_log $((last - 60)) $((last + 2)) "$1" "$2"
+    since=$((last - 60))
+    # A fenced node is back within that minute, and the errors of its previous boot may no longer apply.
+    booted=$(limit 5 journalctl -q -o export "$(echo "$entry" | grep -a -m 1 '^_BOOT_ID=')" |
+        sed -n '/^__REALTIME_TIMESTAMP=/{s/.*=//p;q;}')
+    [ -z "$booted" ] || [ "${booted%??????}" -le "$since" ] || since=${booted%??????}
+    daemon_log "$since" $((last + 2)) "$1" "$2"
 }
 
 # unit_facts: print the state of each unit, the users and programs that it needs, and the files that it reads.

@@ -42,7 +42,7 @@ _SENTENCES = {
     HealthKind.FAILED_EARLIER: "{names} failed earlier",
 }
 _NODE_SENTENCES = {
-    NodeCondition.HUNG: "corosync hangs on {names}",
+    NodeCondition.HUNG: "no answer from corosync on {names}",
     NodeCondition.UNKNOWN: "the state of {names} is unknown",
     NodeCondition.STOPPED: "corosync is stopped on {names}",
     NodeCondition.NO_PACEMAKER: "Pacemaker is stopped on {names}",

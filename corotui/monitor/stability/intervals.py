@@ -24,7 +24,7 @@ Witnessed = tuple[object, Interval]
 
 def logged_intervals(lines: RingLines, view: NodeView, run: ObservedRun) -> list[Witnessed]:
     """Return what one node has logged during one run."""
-    return [*_memberships(view.name, run), *_without_quorum(view, run), *_paths_down(lines, view.name, run)]
+    return [*_memberships(view.name, run), *_without_quorum(lines, view, run), *_paths_down(lines, view.name, run)]
 
 
 def _ended_with(run: ObservedRun, interval: Interval) -> Interval:
@@ -42,15 +42,17 @@ def _memberships(node: str, run: ObservedRun) -> Iterator[Witnessed]:
             yield event.ring or event, _ended_with(run, interval)
 
 
-def _without_quorum(view: NodeView, run: ObservedRun) -> list[Witnessed]:
+def _without_quorum(lines: RingLines, view: NodeView, run: ObservedRun) -> list[Witnessed]:
     """corosync starts without quorum, and logs only the changes (exec/vsf_quorum.c)."""
     changes = [event for event in run.events if event.kind in _QUORUM_KINDS]
+    has_start = bool(run.events) and run.events[0].kind is LogKind.COROSYNC_STARTED
     if changes:
         began_without = changes[0].kind is LogKind.QUORUM_GAINED
-    else:
-        has_start = bool(run.events) and run.events[0].kind is LogKind.COROSYNC_STARTED
+    elif run.is_current:
         would_show_loss = has_start or view.taken_at <= run.until
-        began_without = run.is_current and view.is_responding and not view.quorate and would_show_loss
+        began_without = view.is_responding and not view.quorate and would_show_loss
+    else:  # without a quorum provider, corosync logs no quorum at all
+        began_without = has_start and any(lines.find(kind) for kind in _QUORUM_KINDS)
     lasting = None
     if began_without:
         lasting = Interval(IntervalKind.NO_QUORUM, (view.name,), run.since, run.since, has_onset=False)

@@ -30,11 +30,15 @@ def quorum_losses(lines: RingLines, intervals: Sequence[Interval]) -> Iterator[D
         quorate = [part for ring in rings if _overlaps(ring, episode) for part in _quorate_parts(ring, own)]
         for period in _remainder(episode, quorate):
             affected = [interval for interval in own if _overlaps(interval, period)]
+            onsets = [item.since for item in affected if item.has_onset and item.since > period.since - _SAME_CHANGE]
+            if not onsets:
+                continue
+            # A member may leave the last quorate ring some time before the others notice.
+            lost = Period(max(period.since, min(onsets)), period.until)
             # The majority forms its membership a little later than a node that is cut off.
-            is_handover = period != episode and period.until - period.since < lines.timeout(period.since)
-            has_onset = any(item.has_onset and abs(item.since - period.since) < _SAME_CHANGE for item in affected)
-            if has_onset and not is_handover:
-                yield _quorum_loss(lines, period, affected)
+            is_handover = period != episode and lost.until - lost.since < lines.timeout(lost.since)
+            if not is_handover:
+                yield _quorum_loss(lines, lost, affected)
 
 
 def _overlaps(interval: Interval, period: Period) -> bool:

@@ -47,6 +47,9 @@ def count_losses(number: int) -> str:
 
 def describe_instability(stability: Stability) -> str:
     """Return a phrase such as "2 token losses in the last hour", about the worst sign of an unstable ring."""
+    for link in stability.flapping:
+        if link.is_ongoing:  # it takes the place of "paths down"
+            return f"{describe_links(link)} keeps failing"
     if any(not item.nodes for item in stability.unplanned(DisturbanceKind.QUORUM_LOST)):
         return "quorum was lost in the last hour"
     if stability.losses:

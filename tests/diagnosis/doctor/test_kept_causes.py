@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.finding import CHANGED, Evidence, Finding, Severity
 from corotui.diagnosis.doctor.kept_causes import kept_cause, note_text, with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Incident, PreventionKind, UnknownKind
@@ -56,6 +56,10 @@ def test_note_of_a_fix_gives_a_colleague_the_cause_and_what_ended_it() -> None:
     kept = incident.diagnosis
     assert (kept.code, kept.nodes, kept.proof) == ("host-firewall", ("b",), RULE)
     assert (kept.fix, kept.fixed_by, kept.fixed_at) == ("open UDP 5405", "alice", START + 138)
+
+
+def test_change_that_is_only_listed_beside_a_finding_is_not_its_evidence() -> None:
+    assert not kept_cause(replace(FIREWALL, evidence=(Evidence("set stickiness", source=CHANGED),)), 0.0).proof
 
 
 @pytest.mark.parametrize(

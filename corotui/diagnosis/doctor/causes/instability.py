@@ -74,7 +74,7 @@ def _when(failures: Sequence[Disturbance]) -> str:
 
 def _evidence(failures: Sequence[Disturbance]) -> tuple[Evidence, ...]:
     found = []
-    for item in failures[-_MAX_EVIDENCE:]:
+    for item in reversed(failures[-_MAX_EVIDENCE:]):
         wording = describe_disturbance(item)
         found.append(Evidence(f"{format_clock(item.at)} {wording.text} ({wording.detail})", source="journal"))
     return tuple(found)
