@@ -251,8 +251,8 @@ def cause_text(incident: Incident) -> str:
 
 
 def _kept_cause_text(kept: KeptCause) -> str:
-    verb = "found" if kept.is_certain else "suspected"
-    sentences = [f"{kept.title}. The doctor {verb} that at {format_clock(kept.at)}."]
+    concluded = "found" if kept.is_certain else "suspected"
+    sentences = [f"{kept.title}. The doctor {concluded} that at {format_clock(kept.at)}."]
     if kept.proof:
         sentences.append(f"Its evidence: {kept.proof.removesuffix('.')}.")
     if kept.fixed_at is not None:

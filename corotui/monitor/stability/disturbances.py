@@ -8,7 +8,7 @@ from math import inf
 
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import quorum_losses, reformings
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval, series_in
 from corotui.monitor.stability.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -22,7 +22,7 @@ _COSTING_VOTES = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE)
 _TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
 
 
-def find_disturbances(lines: RingLines, intervals: Sequence[Interval] = ()) -> tuple[Disturbance, ...]:
+def find_disturbances(lines: RingLines, intervals: Sequence[Interval]) -> tuple[Disturbance, ...]:
     """Return the disturbances, oldest first."""
     losses = token_losses(lines)
     absences = list(_absences(lines, losses))
@@ -138,11 +138,8 @@ def _pauses(lines: RingLines) -> Iterator[Disturbance]:
 def _bursts(lines: RingLines) -> Iterator[Disturbance]:
     """All nodes log the retransmit list that passes them, so the logs do not show who has missed the messages."""
     times = [event.at for event in lines.find(LogKind.RETRANSMIT)]
-    began = 0
-    for position, at in enumerate(times, 1):
-        if position == len(times) or times[position] - at > _BURST_GAP:
-            yield Disturbance(DisturbanceKind.RETRANSMITS, times[began], round(at - times[began], 2))
-            began = position
+    for burst in series_in(times, _BURST_GAP):
+        yield Disturbance(DisturbanceKind.RETRANSMITS, burst[0], round(burst[-1] - burst[0], 2))
 
 
 # Members and links

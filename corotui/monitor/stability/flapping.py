@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -31,14 +31,14 @@ def flapping_links(disturbances: Iterable[Disturbance], now: float) -> tuple[Fla
 
 def _largest_series(failures: Sequence[Disturbance]) -> list[Disturbance]:
     """Return the most failures that one switch port, one path or the whole link can explain."""
-    counts = Counter(item.nodes for item in failures)
+    ends = dict.fromkeys(item.nodes for item in failures)
 
     def series_of(nodes: tuple[str, ...]) -> list[Disturbance]:
         if len(nodes) == 1:  # a short failure of a port may be noticed on only one of its paths
             return [item for item in failures if nodes[0] in item.nodes]
         return [item for item in failures if item.nodes == nodes]
 
-    return max(map(series_of, counts), key=len, default=[])
+    return max(map(series_of, ends), key=len, default=[])
 
 
 def common_ends(failures: Sequence[Disturbance]) -> tuple[str, ...] | None:

@@ -7,7 +7,15 @@ from collections.abc import Iterator, Sequence
 from operator import attrgetter
 
 from corotui.monitor.stability.lines import RingLines
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, Interval, IntervalKind, Period, united
+from corotui.monitor.stability.model import (
+    Disturbance,
+    DisturbanceKind,
+    Interval,
+    IntervalKind,
+    Period,
+    series_in,
+    united,
+)
 from corotui.stack.logs.kinds import LogKind
 
 _SAME_CHANGE = 1.0  # seconds from a new membership until its quorum is logged
@@ -80,15 +88,12 @@ def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Dist
             first_logged.setdefault(event.ring, event.at)
     times = sorted(first_logged.values())
     fewest = max(_FEWEST_RINGS, _RINGS_PER_NODE * len(lines.setup.names))
-    began = 0
-    for position, at in enumerate(times, 1):
-        if position < len(times) and times[position] - at <= _SERIES_GAP:
-            continue
-        since = times[began]
-        explained = _RINGS_PER_LOSS * sum(since - _SERIES_GAP <= loss.at <= at for loss in losses)
-        if position - began - explained >= fewest:
-            yield Disturbance(DisturbanceKind.REFORMING, since, round(at - since, 2))
-        began = position
+    for series in series_in(times, _SERIES_GAP):
+        since = series[0]
+        until = series[-1]
+        explained = _RINGS_PER_LOSS * sum(since - _SERIES_GAP <= loss.at <= until for loss in losses)
+        if len(series) - explained >= fewest:
+            yield Disturbance(DisturbanceKind.REFORMING, since, round(until - since, 2))
 
 
 def _is_own_start(lines: RingLines, node: str, at: float) -> bool:

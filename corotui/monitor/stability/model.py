@@ -102,6 +102,16 @@ def united(periods: Iterable[Period]) -> tuple[Period, ...]:
     return tuple(result)
 
 
+def series_in(times: Iterable[float], gap: float) -> list[list[float]]:
+    """Divide times that are in order wherever more than `gap` seconds are between two of them."""
+    found: list[list[float]] = []
+    for at in times:
+        if not found or at - found[-1][-1] > gap:
+            found.append([])
+        found[-1].append(at)
+    return found
+
+
 def clipped(periods: Iterable[Period], since: float, until: float) -> tuple[Period, ...]:
     """Return the parts of the periods that are between two times."""
     return united(Period(max(period.since, since), min(period.until, until)) for period in periods)
