@@ -162,6 +162,16 @@ async def test_unexpected_prompt_highlights_no_button_until_it_starts_accepting_
         assert "remove_device" in ui.called
 
 
+async def test_unexpected_prompt_accepts_input_if_the_pause_is_over_before_its_timer_starts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """That happens on a busy machine, or if the console is suspended at that moment."""
+    monkeypatch.setattr(dialogs, "PAUSE", 1e-9)
+    async with console(console_states.ring_with_device()) as ui:
+        await ui.press("v", "y")
+        assert "remove_device" in ui.called
+
+
 async def test_prompts_are_declined_if_no_console_screen_is_open() -> None:
     ask = ConsolePrompter()
     assert await ask.host_key("n", "h", 22, "k", FINGERPRINT) is False

@@ -103,8 +103,10 @@ class Console:
 
     async def _wait_for_prompt(self) -> None:
         """Wait until an unexpected prompt accepts input."""
-        while self.app.is_running and isinstance(self.app.screen, dialogs.Dialog) and not self.app.screen.accepts_keys:
-            await self.process_messages()
+        app = self.app
+        async with asyncio.timeout(60):
+            while app.is_running and isinstance(app.screen, dialogs.Dialog) and not app.screen.accepts_keys:
+                await self.process_messages()
 
     async def process_messages(self) -> None:
         """Wait until all widgets have handled their messages, including follow-up messages.

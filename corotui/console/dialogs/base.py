@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from typing import ClassVar, TypeVar
 
@@ -10,7 +11,6 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Vertical
 from textual.screen import ModalScreen
-from textual.timer import Timer
 from textual.widget import Widget
 
 from corotui.console.keys import display_key
@@ -57,7 +57,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         """True if background work opened the dialog. Keys typed at that moment are meant for something else, so the
         dialog ignores input until it is drawn and the operator has paused.
         """
-        self._pause: Timer | None = None
+        self._pause: asyncio.TimerHandle | None = None
         self._is_mid_line = False  # True if the ignored input did not end with Enter
         self._sheet = Vertical()
         self._heading_line = StatusLine()
@@ -131,8 +131,10 @@ class Dialog(ConsolePart, ModalScreen[T]):
     def _wait_for_pause(self) -> None:
         """Make the dialog accept input once the operator has stopped pressing keys for a moment."""
         if self._pause is not None:
-            self._pause.stop()
-        self._pause = self.set_timer(LINE_PAUSE if self._is_mid_line else PAUSE, self._accept_keys)
+            self._pause.cancel()
+        seconds = LINE_PAUSE if self._is_mid_line else PAUSE
+        # Textual's `set_timer` never fires if its task starts late (`Timer._run` skips the only tick).
+        self._pause = asyncio.get_running_loop().call_later(seconds, self.call_later, self._accept_keys)
 
     def _accept_keys(self) -> None:
         if self._sheet.disabled:
