@@ -138,6 +138,12 @@ def test_first_screen_imports_no_planner_or_connection(pane: str) -> None:
     assert "asyncssh" not in loaded
 
 
+def test_status_imports_no_history_and_no_parser_of_failures() -> None:
+    loaded = modules_after("import corotui.cli.commands.status, corotui.workflow.status")
+    later = ("monitor.history.store", "stack.logs.failure_logs", "stack.logs.recognize", "stack.messages")
+    assert [name for name in later if f"corotui.{name}" in loaded] == []
+
+
 def test_version_is_printed_without_importing_other_modules() -> None:
     loaded = modules_after("import sys\nfrom corotui.__main__ import main\nsys.argv = ['corotui', '--version']\nmain()")
     assert {name for name in loaded if name.startswith("corotui")} == {"corotui", "corotui.__main__"}

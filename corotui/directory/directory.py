@@ -38,6 +38,7 @@ class Directory:
         self.cluster_toml = self.path / "cluster.toml"
         self.corosync_conf = self.path / "corosync.conf"
         self.known_hosts = self.state_dir / "known_hosts"
+        self.history_db = self.state_dir / "history.db"
         self.generations_dir = self.state_dir / "generations"
         self.is_saved = True
         """False while the cluster exists only in memory; see `UnsavedDirectory`."""

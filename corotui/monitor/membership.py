@@ -6,7 +6,7 @@ default). The result depends on how many nodes report the same members.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
@@ -246,6 +246,20 @@ def describe_membership_problem(
     return f"is not connected to {joined(sorted(lost))}" if lost else ""
 
 
+def is_member_for_others(name: str, views: Iterable[NodeView]) -> bool:
+    """True if another node counts a node as a member. Its corosync then passes the token, even if its tools hang."""
+    return any(view.name != name and not view.hung and name in view.members for view in views)
+
+
+def _without_answer(view: NodeView, views: Sequence[NodeView]) -> Finding:
+    what = f"corosync on {view.name} is running, but one of its tools did not answer within 5 s."
+    evidence = (Evidence(view.error, view.name),) if view.error else ()
+    finding = Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence)
+    if not is_member_for_others(view.name, views):
+        return finding
+    return replace(finding, why="The other nodes still count it as a member, so it may only be slow.", certain=False)
+
+
 def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked: Sequence[str] = ()) -> list[Finding]:
     """Return a finding for each node that was not queried, did not respond, or returned unparsable output."""
     not_queried = sorted(set(expected) - {view.name for view in views})
@@ -262,9 +276,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
         elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
-            what = f"corosync on {view.name} is running, but one of its tools did not answer within 5 s."
-            evidence = (Evidence(view.error, view.name),) if view.error else ()
-            findings.append(Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence))
+            findings.append(_without_answer(view, views))
         elif view.error_reason is ErrorReason.NOT_INSTALLED and not view.corosync_version:
             findings.append(_error("not-installed", view.name, f"corosync is not installed on {view.name}."))
         elif view.error_reason is ErrorReason.NO_ACCESS:

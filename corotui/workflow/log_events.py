@@ -16,7 +16,7 @@ from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.event_kinds import EventCause, EventKind, EventSource
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.fill import LONGEST
-from corotui.monitor.history.store import RingHistory, history_path, read_history
+from corotui.monitor.history.store import RingHistory, read_history
 from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
@@ -79,7 +79,7 @@ class LogEventReader(Operations):
 
     def _last_monitored(self, until: float) -> float:
         oldest = until - LONGEST
-        if not history_path(self.directory).exists():
+        if not self.directory.history_db.exists():
             return oldest
         with read_history(self.directory) as history:
             periods = [period for period in history.watched(oldest, until) if period.began < until]

@@ -10,12 +10,12 @@ from corotui.cluster.finding import by_severity
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
-from corotui.monitor.history.store import recent_past
 from corotui.monitor.model import Ring
 from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.service_probes import try_services, with_attempts
 from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import read_ring_logs, stability_of
+from corotui.monitor.stability.model import RingPast
 from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
@@ -46,7 +46,7 @@ class StatusQuery(Operations):
                 ring = await views
                 pacemaker, cib = await ring_query.query_pacemaker_and_cib(ring, connections.shell, started=started)
                 if reading is not None:
-                    stored = recent_past(self.directory, look_back)
+                    stored = self._stored_past(look_back)
                     ring = replace(ring, stability=stability_of(ring, await reading, stored, time.time()))
             answers = await query_replicas(replace(ring, pacemaker=pacemaker), cib, connections.shell)
             if answers and pacemaker is not None and cib is not None:
@@ -61,3 +61,10 @@ class StatusQuery(Operations):
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)
+
+    def _stored_past(self, age: float) -> RingPast:
+        if not self.directory.history_db.exists():
+            return RingPast()
+        from corotui.monitor.history.store import recent_past  # most calls have no history, and start sooner
+
+        return recent_past(self.directory, age)

@@ -33,7 +33,6 @@ from corotui.monitor.history.store import (
     Watched,
     changes_in_gap,
     gaps,
-    history_path,
     latest_events,
     make_sample,
     ring_of,
@@ -119,14 +118,14 @@ def test_typed_events_round_trip_with_all_fields(history: RingHistory) -> None:
 
 def test_event_kind_from_a_newer_version_is_read_as_unknown(directory: Directory, history: RingHistory) -> None:
     history.write(entry(NOW, "something new"))
-    with closing(sqlite3.connect(history_path(directory))) as database, database:
+    with closing(sqlite3.connect(directory.history_db)) as database, database:
         database.execute("UPDATE event SET kind = 'later', fields = '{}', source = 'live'")
     (event,) = history.events(NOW, NOW)
     assert (event.kind, event.text) == (EventKind.UNKNOWN, "something new")
 
 
 def test_history_of_earlier_release_is_migrated_when_written_but_not_when_read(directory: Directory) -> None:
-    path = history_path(directory)
+    path = directory.history_db
     shutil.copyfile(Path(__file__).parents[1] / "released/fba7141e/applied/.corotui/history.db", path)
     path.chmod(0o600)
     before = path.read_bytes()
@@ -149,7 +148,7 @@ def test_history_file_is_private_and_redacts_secrets(directory: Directory, histo
     sample = history.sample_at(NOW)
     assert sample is not None
     assert "5ecret" not in str(sample.state) + str(texts(history))
-    assert stat.S_IMODE(history_path(directory).stat().st_mode) == 0o600
+    assert stat.S_IMODE(directory.history_db.stat().st_mode) == 0o600
 
 
 def test_later_watch_starts_a_new_monitored_period(history: RingHistory) -> None:
@@ -177,7 +176,7 @@ def test_history_stays_within_size_and_event_limits(
         flapping = ring(*(node_view(name, ring_id=f"1.{number:x}", taken_at=NOW) for name in NAMES))
         history.write(entry(NOW + number, f"event {number}", seen=flapping))
         history.prune(NOW + number * 100)
-    assert history_path(directory).stat().st_size < 300 << 10
+    assert directory.history_db.stat().st_size < 300 << 10
     assert texts(history)[-1] == "event 599"
     assert 100 <= len(texts(history)) <= 110
     assert history.sample_at(NOW + 599) is not None
@@ -237,7 +236,7 @@ async def test_concurrent_recorders_write_each_event_once(directory: Directory) 
     async with recorder(directory) as other:
         async with recorder(directory) as first:
             first(RING)
-            await until(history_path(directory).exists)
+            await until(directory.history_db.exists)
             for record_change in (first, other):
                 record_change(RING)
                 record_change(event("node3 left"))
@@ -249,13 +248,13 @@ async def test_concurrent_recorders_write_each_event_once(directory: Directory) 
 
 async def test_write_failure_is_reported_once_and_retried(directory: Directory) -> None:
     notes: list[Event] = []
-    history_path(directory).mkdir()
+    directory.history_db.mkdir()
     async with recorder(directory, report=notes.append) as record_change:
         record_change(RING)
         record_change(event("node3 left"))
         await until(lambda: bool(notes))
         await asyncio.sleep(0.1)
-        history_path(directory).rmdir()
+        directory.history_db.rmdir()
 
         def has_resumed() -> bool:
             record_change(RING)  # each new state retries the write

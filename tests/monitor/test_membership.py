@@ -126,6 +126,14 @@ def test_hung_node_is_not_healthy() -> None:
     assert codes(ring) == [("daemon-hung", "node3")]
 
 
+@pytest.mark.parametrize("members", [("node1", "node2"), ("node1", "node2", "node3")])
+def test_daemon_is_certainly_hung_only_if_the_other_nodes_have_dropped_it(members: tuple[str, ...]) -> None:
+    others = [replace(node_view(name), members=members) for name in ("node1", "node2")]
+    ring = merged(*others, node_view("node3", hung=True))
+    (finding,) = (finding for finding in ring.findings if finding.code == "daemon-hung")
+    assert finding.certain == ("node3" not in members)
+
+
 def test_link_down_warning_is_attributed_to_the_node_that_reports_it() -> None:
     ring = merged(node_view("node1", down=("node2",)), node_view("node2"), node_view("node3"))
     [finding] = ring.findings

@@ -16,7 +16,7 @@ from corotui.directory.directory import Directory
 from corotui.monitor.event_kinds import EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
-from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched, history_path
+from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.released_text import RELEASED_SOURCES
@@ -63,7 +63,7 @@ async def test_watch_writes_history_only_if_recording(workflow: Workflow) -> Non
     for record in (False, True):
         async with aclosing(workflow.ring.changes(0.1, record=record)) as changes:
             seen = await anext(changes)
-        assert history_path(directory).exists() is record
+        assert directory.history_db.exists() is record
     with RingHistory(directory) as history:
         sample = history.sample_at(time.time())
     assert isinstance(seen, Ring)

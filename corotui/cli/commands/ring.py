@@ -29,7 +29,7 @@ from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health, ring_document
-from corotui.monitor.history.store import Gap, HistoryReader, gaps, history_path, past_ring, read_history, views_of
+from corotui.monitor.history.store import Gap, HistoryReader, gaps, past_ring, read_history, views_of
 from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
@@ -140,7 +140,7 @@ async def history(args: argparse.Namespace, out: Output) -> int:
     now = time.time()
     moment = parse_past(args.since if args.at is None else args.at, now)
     directory = open_directory(args, out)
-    is_recorded = history_path(directory).exists()
+    is_recorded = directory.history_db.exists()
     if not is_recorded and not args.read_logs:
         next_step = f"To record it, run `corotui watch --record` or keep the console open. {_READ_LOGS_HINT}"
         raise WorkError("No history has been recorded for this cluster yet.", changed="", next_step=next_step)

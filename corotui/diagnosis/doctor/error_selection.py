@@ -15,7 +15,7 @@ from corotui.stack.logs.error_ranking import (
     LoggedError,
 )
 from corotui.stack.logs.error_rating import Author
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.quotes import Gravity
 
 PART_OF_LOSS = ("token-late", "processor-failed", "link-down", "no-active-links", "leave-unheard")
 """The keys of the messages with which corosync reports that packets of a node are missing."""

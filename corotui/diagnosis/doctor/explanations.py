@@ -26,7 +26,7 @@ from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
 from corotui.monitor.pacemaker.codes import READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.service_probes import PROBE_FAILED
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.agents import traits_of
 

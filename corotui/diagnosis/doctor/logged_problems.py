@@ -12,7 +12,7 @@ from corotui.patterns import regex
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.error_rating import rate
 from corotui.stack.logs.formats import parse_line
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.quotes import Gravity
 from corotui.stack.messages import ExplainedMessage, Message
 from corotui.stack.messages.scope import explain_logged
 

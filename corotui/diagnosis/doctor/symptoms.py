@@ -21,8 +21,9 @@ from corotui.monitor.pacemaker.codes import MISPLACED, READ_ONLY, STOPPED
 from corotui.monitor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
 from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.stack.logs.failure_logs import Quote, daemon_errors
+from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.quotes import Quote
 from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.logs.references import references
 from corotui.stack.messages import start_reasons

@@ -25,10 +25,11 @@ from corotui.diagnosis.incidents.model import (
 from corotui.diagnosis.incidents.resources import is_timeout, shared_failures, waited_seconds
 from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import Quote, is_bystander, is_change_of_state, output_quotes, ranked
+from corotui.stack.logs.failure_logs import is_bystander, is_change_of_state, output_quotes, ranked
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import Gravity, explanatory_weight, gravity, without_decoration
+from corotui.stack.logs.last_errors import explanatory_weight, gravity, without_decoration
 from corotui.stack.logs.model import LogEvent, LogLine
+from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.agents import traits_of
 
 RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)

@@ -23,8 +23,8 @@ from corotui.stack.logs.error_rating import Author
 from corotui.stack.logs.failure_logs import is_bystander
 from corotui.stack.logs.formats import split_message
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import Gravity
 from corotui.stack.logs.model import LogEvent, LogLine
+from corotui.stack.logs.quotes import Gravity
 
 _LEAD = 120.0  # seconds
 _MAX_PRECEDING = 3

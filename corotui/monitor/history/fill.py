@@ -21,7 +21,6 @@ from corotui.monitor.history.store import (
     RingHistory,
     changes_in_gap,
     gaps,
-    history_path,
     read_history,
     ring_of,
     unrecorded,
@@ -95,7 +94,7 @@ def _gap_before(directory: Directory, since: float) -> tuple[Gap, Ring] | None:
 
     Return None until monitoring has written to the history, or if the cluster was never monitored before.
     """
-    if not history_path(directory).exists():
+    if not directory.history_db.exists():
         return None
     with read_history(directory) as history:
         now = time.time()

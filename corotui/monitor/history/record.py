@@ -23,7 +23,6 @@ from corotui.monitor.history.store import (
     RingSample,
     Watched,
     changes_in_gap,
-    history_path,
     make_sample,
     ring_of,
     unrecorded,
@@ -157,11 +156,11 @@ class _Recorder:
         events = [change for _, change in changes if isinstance(change, RingEvent)]
         if self._lock is None:
             try:
-                self._lock = lock_file(history_path(self._directory).with_suffix(".lock"))
+                self._lock = lock_file(self._directory.history_db.with_suffix(".lock"))
             except BlockingIOError:
                 return False
             except OSError as error:
-                raise write_error(history_path(self._directory), error) from None
+                raise write_error(self._directory.history_db, error) from None
             # This is the first write since acquiring the lock, so skip events that the previous writer stored.
             recorded = self._history.events(watched.ended - 3 * SAME_EVENT, watched.ended)
             events = unrecorded(events, recorded)
@@ -192,5 +191,5 @@ class _Recorder:
             self._history = None
         if not self._failed:
             self._failed = True
-            what = error.what if isinstance(error, CorotuiError) else f"{history_path(self._directory)}: {error}"
+            what = error.what if isinstance(error, CorotuiError) else f"{self._directory.history_db}: {error}"
             self._report(Note(text=f"The cluster history cannot be written: {what}. Monitoring continues."))

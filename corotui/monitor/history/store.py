@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from itertools import pairwise
-from pathlib import Path
 from typing import Any, Final, Self, TypeVar
 
 from corotui.classes import dataclass
@@ -368,7 +367,7 @@ def _row(event: RingEvent) -> tuple[object, ...]:
 
 def read_history(directory: Directory) -> HistoryReader:
     """Open an existing history without changing it, whichever release wrote it. Raises WorkError and FileError."""
-    return HistoryReader(connect_read_only(history_path(directory), _TABLES))
+    return HistoryReader(connect_read_only(directory.history_db, _TABLES))
 
 
 class RingHistory(HistoryReader):
@@ -376,7 +375,7 @@ class RingHistory(HistoryReader):
 
     def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
         """Open the history, and create or migrate it if necessary. Raises the same errors as `connect`."""
-        super().__init__(connect(history_path(directory), _TABLES, durable=False, report=report))
+        super().__init__(connect(directory.history_db, _TABLES, durable=False, report=report))
         self._next_cleanup = 0.0
         self._next_orphans = 0.0
 
@@ -512,7 +511,7 @@ def stored_readings(directory: Directory, period: Period) -> list[RingReading]:
 
 
 def _read_or(directory: Directory, read: Callable[[HistoryReader], _T], default: _T) -> _T:
-    if not history_path(directory).exists():
+    if not directory.history_db.exists():
         return default
     try:
         with read_history(directory) as history:
@@ -526,11 +525,6 @@ def replication_history(directory: Directory) -> tuple[RingEvent, ...]:
     kinds = {EventKind.RESOURCE_PROMOTED, EventKind.REPLICATION_BROKEN, EventKind.REPLICATION_RESTORED}
     kinds.update(DEPARTURES, RETURNS)
     return tuple(event for event in latest_events(directory, time.time() - 7 * 24 * 3600) if event.kind in kinds)
-
-
-def history_path(directory: Directory) -> Path:
-    """Return the path of the history database, which may not exist yet."""
-    return directory.state_dir / "history.db"
 
 
 _EVENTS: Final = 100
@@ -561,7 +555,7 @@ class PastRing:
 
 def load_past_ring(directory: Directory, at: float, now: float) -> PastRing | None:
     """Return the cluster state at a past time; None if the history lacks it. Raises the errors of `read_history`."""
-    if not history_path(directory).exists():
+    if not directory.history_db.exists():
         return None
     with read_history(directory) as history:
         return past_ring(history, at, now)
@@ -575,7 +569,7 @@ def adjacent_event(directory: Directory, at: float, *, back: bool) -> float | No
 def load_link_metrics(directory: Directory, node: str, since: float, until: float) -> LinkMetrics:
     """Return a node's link states over a period, in `METRIC_STEPS` steps. Raises the errors of `read_history`."""
     figures: dict[tuple[int, str], list[LinkView | None]] = {}
-    if not history_path(directory).exists():
+    if not directory.history_db.exists():
         return figures
     step = (until - since) / METRIC_STEPS
     with read_history(directory) as history:

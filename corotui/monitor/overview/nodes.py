@@ -18,7 +18,7 @@ class NodeCondition(StrEnum):
     FENCING = "being fenced"
     UNCLEAN = "unclean"
     LOST = "lost"
-    HUNG = "corosync hangs"
+    HUNG = "not responding"
     NO_QUORUM = "no quorum"
     SEPARATE = "separate cluster"
     UNKNOWN = "unknown"

@@ -20,8 +20,7 @@ from corotui.monitor.pacemaker.failures import (
 )
 from corotui.monitor.pacemaker.host import RequiredUnit
 from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.stack.logs.failure_logs import Quote
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
 from corotui.stack.pacemaker.scheduler_output import LooseColocation

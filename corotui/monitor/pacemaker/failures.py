@@ -10,8 +10,7 @@ from corotui.cluster.phrasing import excerpt, format_duration
 from corotui.monitor.pacemaker.host import RequiredUnit
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import Quote, resource_errors, since_last_replication
-from corotui.stack.logs.last_errors import Gravity
+from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
@@ -47,7 +46,7 @@ def blocking_unit(view: PacemakerView, resource: Resource, node: str) -> Require
     """Return the unit that keeps the unit of a resource from running on a node, at the end of its dependencies."""
     starts = [item for item in view.failures(resource) if item.node == node and item.task == "start"]
     # Pacemaker 2.1 fails a start after 2 s if systemd has only queued it. The unit has then logged nothing.
-    is_silent = not resource_errors(view.log(resource.name, node), is_unit=True)
+    is_silent = not errors_in(view.log(resource.name, node), is_unit=True)
     is_waiting = node in resource.transitions or any(item.timed_out or is_silent for item in starts)
     optional = set()
     blocking = []
@@ -77,19 +76,27 @@ def _blocks(unit: RequiredUnit, *, is_optional: bool, is_waiting: bool) -> bool:
 def unit_problem(unit: RequiredUnit) -> str:
     """Return a clause such as "a.service depends on b.service, which has failed", with the error of that unit."""
     clause = f"{unit.parent} depends on {unit.name}, which {UNIT_STATES[unit.state]}"
-    quotes = resource_errors(unit.log, is_unit=True)
+    quotes = errors_in(unit.log, is_unit=True)
     return f"{clause}: {excerpt(quotes[0].text.rstrip('. '), _MAX_REASON)}" if quotes else clause
 
 
 def logged_quotes(view: PacemakerView, resource: Resource, node: str) -> list[Quote]:
     """Return the messages of a resource's program, agent or unit on a node, the most specific first."""
     unit = blocking_unit(view, resource, node)
-    if unit is not None and (quotes := resource_errors(unit.log, is_unit=True)):
+    if unit is not None and (quotes := errors_in(unit.log, is_unit=True)):
         return quotes
     lines = view.log(resource.name, node)
-    if node in resource.unfit_on:
-        lines = tuple(since_last_replication(lines))
-    return resource_errors(lines, is_unit=bool(systemd_unit(resource.agent)))
+    return errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=node in resource.unfit_on)
+
+
+def errors_in(lines: Sequence[str], *, is_unit: bool, is_standby: bool = False) -> list[Quote]:
+    """Return what `resource_errors` returns. A standby has overcome the errors before it last began to replicate."""
+    if not lines:
+        return []
+    # `status` reads no log of a resource, and starts sooner without the parsers.
+    from corotui.stack.logs.failure_logs import resource_errors, since_last_replication
+
+    return resource_errors(since_last_replication(lines) if is_standby else lines, is_unit=is_unit)
 
 
 def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[str]:

@@ -10,13 +10,12 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker.codes import DEVICE_DOWN
-from corotui.monitor.pacemaker.failures import failure_reason
+from corotui.monitor.pacemaker.failures import errors_in, failure_reason
 from corotui.monitor.pacemaker.nodes import fencing_awaits_quorum, is_fenced_while_online
 from corotui.monitor.pacemaker.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
 from corotui.monitor.pacemaker.obstacles import Obstacle, failure_obstacle
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
@@ -65,7 +64,7 @@ def fencing_obstacle(view: PacemakerView, node: str) -> str:
     if not attempts or view.cib.relies_on_watchdog:
         return describe_gap(view, coverage)
     devices = coverage.device_names or coverage.gap_devices
-    reasons = [quote.text for host in view.hosts.values() for quote in resource_errors(host.fencer_log, is_unit=False)]
+    reasons = [quote.text for host in view.hosts.values() for quote in errors_in(host.fencer_log, is_unit=False)]
     for resource in (member for name in devices for member in view.members(name)):
         reasons += [failure_reason(view, resource, failure) for failure in view.failures(resource)]
     reasons += [attempt.reason for attempt in attempts]

@@ -15,8 +15,7 @@ from corotui.monitor.pacemaker.corrections import remount_step, role_step
 from corotui.monitor.pacemaker.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
-from corotui.stack.logs.failure_logs import KERNEL_LOG
-from corotui.stack.logs.last_errors import message_of
+from corotui.stack.logs.quotes import KERNEL_LOG
 from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import PacemakerNode
@@ -32,6 +31,8 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
         }
         if not logs:
             continue
+        from corotui.stack.logs.last_errors import message_of  # `status` starts sooner without the parsers
+
         directory = view.config(resource).parameters.get("directory", "")
         evidence = []
         remedies = []

@@ -21,7 +21,8 @@ from corotui.stack.logs.error_lines import ErrorLine
 from corotui.stack.logs.error_rating import Author, RatedMessage, rate
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, NOISY_PROGRAMS
 from corotui.stack.logs.formats import split_message
-from corotui.stack.logs.last_errors import Gravity, explanatory_weight, stated_gravity
+from corotui.stack.logs.last_errors import explanatory_weight, stated_gravity
+from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.timestamps import Stamp, stamp_of
 from corotui.stack.messages.scope import is_pacemaker_program
 

@@ -11,8 +11,9 @@ from corotui.cluster.redaction import redact
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import CONSEQUENCES, is_change_of_state, output_quotes, unit_gravity
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import Gravity, gravity, names_system_error, stated_gravity, without_decoration
+from corotui.stack.logs.last_errors import gravity, names_system_error, stated_gravity, without_decoration
 from corotui.stack.logs.messages import AGENT_OUTPUT
+from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.recognize import diagnostic_event, message_event
 from corotui.stack.messages.dictionary import Message
 from corotui.stack.messages.scope import explain_logged, is_pacemaker_program, is_stack_program, names_stack_unit

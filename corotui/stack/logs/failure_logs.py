@@ -7,22 +7,20 @@ the form "PATH: LINE".
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import field
 from itertools import takewhile
 
-from corotui.classes import dataclass
 from corotui.cluster.redaction import redact
 from corotui.patterns import regex
 from corotui.stack.logs.formats import ParsedLine, parse_line
 from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import Gravity, explanatory_weight, gravity, names_system_error, without_decoration
+from corotui.stack.logs.last_errors import explanatory_weight, gravity, names_system_error, without_decoration
 from corotui.stack.logs.messages import AGENT_OUTPUT, PACEMAKER_PROGRAMS
 from corotui.stack.logs.model import JOURNAL
+from corotui.stack.logs.quotes import KERNEL_LOG, Gravity, Quote
 from corotui.stack.logs.recognize import diagnostic_event, message_event
 from corotui.stack.messages.explain import explain_line
 from corotui.stack.messages.scope import explain_logged, is_stack_program
 
-KERNEL_LOG = "kernel log"
 DAEMON_TAGS = {
     "corosync": ("corosync",),
     "corosync-qdevice": ("corosync-qdevice",),
@@ -65,18 +63,6 @@ CONSEQUENCES = (
 )
 _MIN_FRAGMENT = 30  # characters below which the beginning of a message says nothing
 _LEAD = 10.0  # seconds by which an error may precede the end of a daemon
-
-
-@dataclass(frozen=True, slots=True)
-class Quote:
-    """A message that may explain a failure."""
-
-    text: str
-    source: str
-    """The word "journal", KERNEL_LOG, or the path of a log file."""
-    gravity: Gravity
-    line: ParsedLine | None = field(default=None, compare=False)
-    """The journal line that contains the message."""
 
 
 def unit_kind(message: str) -> LogKind | None:

@@ -8,24 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from enum import IntEnum
 
 from corotui.patterns import regex
 from corotui.stack.logs.formats import parse_line
+from corotui.stack.logs.quotes import Gravity
 
 _MAX_LENGTH = 1000  # characters; bounds the time that the patterns can take
-
-
-class Gravity(IntEnum):
-    """How likely a message is to state the cause of a failure."""
-
-    NONE = 0
-    AFTERMATH = 1
-    """It reports that something failed, but not why."""
-    WARNING = 2
-    ERROR = 3
-    FATAL = 4
-    """A fatal error, or any error that names what the operating system refused."""
 
 
 _LEVELS = {

@@ -18,7 +18,8 @@ from corotui.stack.logs.failure_logs import (
     resource_errors,
     since_last_replication,
 )
-from corotui.stack.logs.last_errors import Gravity, gravity, without_decoration
+from corotui.stack.logs.last_errors import gravity, without_decoration
+from corotui.stack.logs.quotes import Gravity
 
 
 def journal(*rows: str) -> list[str]:

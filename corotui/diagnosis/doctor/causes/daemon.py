@@ -30,7 +30,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at, summar
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.traffic import STATS, exited_recently
 from corotui.errors import UNRESPONSIVE_ADVICE
-from corotui.monitor.membership import sudo_refusal
+from corotui.monitor.membership import is_member_for_others, sudo_refusal
 from corotui.monitor.pacemaker.codes import STOPPED as PACEMAKER_STOPPED
 from corotui.patterns import regex
 from corotui.setup.network.names import correct_names_remedy
@@ -183,9 +183,9 @@ def _is_slow(context: DiagnosisContext, node: NodeEvidence) -> bool:
     reports this node as a member.
     """
     output = node.report.sections.get("cmap", MISSING_SECTION) if node.report is not None else MISSING_SECTION
-    views = [other.view for other in context.nodes if other is not node and not other.view.hung]
+    is_member = is_member_for_others(node.name, (other.view for other in context.nodes))
     is_partial = output.timed_out and bool(output.text)
-    return node.is_slow or (not node.is_frozen and (is_partial or any(node.name in view.members for view in views)))
+    return node.is_slow or (not node.is_frozen and (is_partial or is_member))
 
 
 def too_slow(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

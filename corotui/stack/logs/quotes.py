@@ -1,0 +1,38 @@
+"""A logged message that may explain a failure. `status` needs these types, but not the parsers that make them."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from enum import IntEnum
+from typing import TYPE_CHECKING, Final
+
+from corotui.classes import dataclass
+
+if TYPE_CHECKING:
+    from corotui.stack.logs.formats import ParsedLine
+
+KERNEL_LOG: Final = "kernel log"
+
+
+class Gravity(IntEnum):
+    """How likely a message is to state the cause of a failure."""
+
+    NONE = 0
+    AFTERMATH = 1
+    """It reports that something failed, but not why."""
+    WARNING = 2
+    ERROR = 3
+    FATAL = 4
+    """A fatal error, or any error that names what the operating system refused."""
+
+
+@dataclass(frozen=True, slots=True)
+class Quote:
+    """A message that may explain a failure."""
+
+    text: str
+    source: str
+    """The word "journal", KERNEL_LOG, or the path of a log file."""
+    gravity: Gravity
+    line: ParsedLine | None = field(default=None, compare=False)
+    """The journal line that contains the message."""
