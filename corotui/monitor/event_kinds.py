@@ -69,6 +69,8 @@ HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.TOKEN_LOST, Even
 """Event kinds that appear only in the history. Live monitoring never emits them."""
 FROM_LOGS: Final = (EventKind.NODE_FENCED, EventKind.FENCING_FAILED, EventKind.NODE_REBOOTED)
 """Event kinds that only the nodes' logs show."""
+RECOVERIES: Final = (EventKind.RESOURCE_STARTED, EventKind.RESOURCE_MOVED, EventKind.RESOURCE_PROMOTED)
+"""Event kinds that end an outage, whose length is their `seconds`. Both monitoring and the logs show them."""
 DEPARTURES: Final = (
     EventKind.NODE_LEFT,
     EventKind.NODE_LOST,

@@ -45,6 +45,8 @@ _is_dataclass: Callable[[object], bool] = is_dataclass  # without narrowing: myp
 def to_json_form(value: object) -> Any:  # Any: JSON
     """Return a dataclass, or the value of one of its fields, as JSON."""
     kind: Any = type(value)
+    if kind in _SCHEMA_TYPES:
+        return value
     if _is_dataclass(kind):
         return {key: to_json_form(getattr(value, name)) for name, key in _keys(kind).items()}
     if isinstance(value, tuple):

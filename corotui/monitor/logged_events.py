@@ -8,12 +8,13 @@ from operator import attrgetter
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import EventCause, EventKind
+from corotui.monitor.event_kinds import RECOVERIES, EventCause, EventKind
 from corotui.monitor.history.store import SAME_EVENT
 from corotui.monitor.model import RingEvent
 
 _SAME_FENCING = 180.0
 """Seconds by which two logs can date one fencing differently. The other nodes assume a watchdog reset much later."""
+_STARTS = {EventKind.RESOURCE_STARTED, EventKind.RESOURCE_MOVED}
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,8 @@ class LoggedEvents:
     departures: tuple[FencedDeparture, ...] = ()
     unread: tuple[str, ...] = ()
     """The nodes whose logs could not be read."""
+    corrections: tuple[RingEvent, ...] = ()
+    """Further events, which only correct the known ones."""
 
     def merged(self, known: Sequence[RingEvent]) -> list[RingEvent]:
         """Return the known events, corrected and completed, oldest first. Merging twice changes nothing."""
@@ -52,11 +55,17 @@ class LoggedEvents:
         return missing
 
     def corrected(self, known: Sequence[RingEvent]) -> list[RingEvent]:
-        """Return the known events, with the departure of each fenced node described as a loss.
+        """Return the known events, with each outage as long as in the logs, and each fenced node described as lost.
 
         A fencing can look like an orderly stop or like a crash of corosync in the cluster state.
         """
         events = list(known)
+        for logged in (*self.events, *self.corrections):
+            if logged.kind not in RECOVERIES or logged.fields.seconds is None:
+                continue
+            for index, event in enumerate(events):
+                if _is_same(logged, event) and event.stored_wording is None:
+                    events[index] = replace(event, fields=replace(event.fields, seconds=logged.fields.seconds))
         for departure in self.departures:
             position = next((index for index, event in enumerate(events) if _is_departure(event, departure)), None)
             if position is None or events[position].stored_wording is not None:
@@ -69,7 +78,10 @@ class LoggedEvents:
 
 
 def _is_same(event: RingEvent, other: RingEvent) -> bool:
-    if event.kind is not other.kind or event.node != other.node:
+    # Monitoring sees a move as a stop and a start if it takes long.
+    if event.kind is not other.kind and {event.kind, other.kind} != _STARTS:
+        return False
+    if (event.node, event.fields.resource, event.fields.code) != (other.node, other.fields.resource, other.fields.code):
         return False
     return abs(event.at - other.at) <= (_SAME_FENCING if event.kind is EventKind.NODE_FENCED else SAME_EVENT)
 

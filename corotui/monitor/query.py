@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
@@ -95,18 +95,20 @@ async def fetch_map(shell: Shell) -> NodeReport:
 
 
 def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, str]) -> list[NodeView]:
-    """Return views with member names. `names` maps node IDs to names for nodes that do not report their own ID.
+    """Return views with member names. `names` maps node IDs to names for nodes that do not report their own ID."""
+    known = known_names(reports, names)
+    return [make_view(item, known) if isinstance(item, NodeReport) else item for item in reports]
 
-    If two nodes report the same ID, `names` decides which node it belongs to.
-    """
+
+def known_names(reports: Iterable[NodeReport | NodeView], names: Mapping[int, str]) -> dict[int, str]:
+    """Return the name of each node ID. If two nodes report the same ID, `names` decides which node it belongs to."""
     claims: dict[int, list[str]] = {}
     for item in reports:
         if isinstance(item, NodeReport) and item.node_id is not None:
             claims.setdefault(item.node_id, []).append(item.node)
     own = {node_id: nodes[0] for node_id, nodes in claims.items() if len(nodes) == 1}
     reporting = set(own.values())
-    known = {node_id: name for node_id, name in names.items() if name not in reporting} | own
-    return [make_view(item, known) if isinstance(item, NodeReport) else item for item in reports]
+    return {node_id: name for node_id, name in names.items() if name not in reporting} | own
 
 
 def unreachable_view(name: str, error: CorotuiError) -> NodeView:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from math import inf
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind
+from corotui.monitor.event_kinds import RECOVERIES, EventCause, EventFields, EventKind, EventSource
 from corotui.monitor.model import RingEvent
+from corotui.monitor.stability.model import ResourceOutage
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
@@ -185,6 +186,16 @@ class ResourceTracker:
         if lost_at is not None and since < lost_at <= until:
             return [lost_at]
         return [min(at, until) for node, at in self._last_online.items() if node in old.nodes and since < at]
+
+
+def outages_in(events: Iterable[RingEvent]) -> tuple[ResourceOutage, ...]:
+    """Return the outages that only the logs have shown. Monitoring records the states of the services itself."""
+    found = []
+    for event in events:
+        fields = event.fields
+        if event.kind in RECOVERIES and event.source is EventSource.JOURNAL and fields.seconds is not None:
+            found.append(ResourceOutage(fields.resource or "", event.at - fields.seconds, event.at))
+    return tuple(found)
 
 
 def _is_same_failure(failure: Failure, known: Failure) -> bool:

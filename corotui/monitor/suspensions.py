@@ -9,6 +9,8 @@ from corotui.monitor.stability.model import Period
 
 LONGEST_PAUSE: Final = 3.0
 """Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
+LATE_REPORT: Final = 3.0
+"""Seconds in which a node answers, once monitoring has resumed or has learned that the node has changed."""
 _CATCHING_UP = 10.0  # seconds in which the nodes' queued reports arrive, and lost connections are opened again
 
 
@@ -43,3 +45,20 @@ class Suspensions:
         missed = Period(self._suspended_at, self._resumed_at)
         self._suspended_at = None
         return missed
+
+
+class LateReports:
+    """The time after a gap in monitoring in which the nodes still report what has happened in the gap."""
+
+    def __init__(self) -> None:
+        self.until = -inf
+        self._resumed_at = -inf
+
+    def begin(self, now: float) -> None:
+        self._resumed_at = now
+        self.until = now + LATE_REPORT
+
+    def extend(self, now: float) -> None:
+        """Note that a node has announced a change, but has not reported it yet."""
+        if now < self.until:
+            self.until = min(now + LATE_REPORT, self._resumed_at + _CATCHING_UP)

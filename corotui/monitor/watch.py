@@ -15,8 +15,8 @@ from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ErrorReason, NodeView, Ring, RingEvent
-from corotui.monitor.node_report import NodeReport
-from corotui.monitor.query import as_unreachable, fetch_report, named_views
+from corotui.monitor.node_report import NodeReport, make_view
+from corotui.monitor.query import as_unreachable, fetch_report, known_names
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.service_watch import ServiceWatch
 from corotui.monitor.stability.watch import StabilityWatch
@@ -84,6 +84,8 @@ class _WatchState:
         self._stability = stability
         self._order = tuple(expected)
         self._reports: dict[str, NodeReport] = {}
+        self._views: dict[str, NodeView] = {}  # of the reports, with the names in `_known`
+        self._known: dict[int, str] = {}
         self._errors: dict[str, CorotuiError] = {}
         self._ids: dict[int, str] = {}  # node id -> name of the node that last reported it, for files without names
         self._changed = asyncio.Event()
@@ -107,6 +109,7 @@ class _WatchState:
         """Store a node's report or error."""
         if isinstance(result, NodeReport):
             self._reports[name] = result
+            self._views.pop(name, None)
             if result.node_id is not None:
                 self._ids[result.node_id] = name
             self._errors.pop(name, None)
@@ -147,15 +150,19 @@ class _WatchState:
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
-        placeholders = [
-            NodeView(
-                name, False, 0.0, error="no response yet", error_reason=ErrorReason.UNREACHABLE, is_connecting=True
-            )
-            for name in self._order
-        ]
-        views = named_views([self._reports.get(view.name, view) for view in placeholders], {**self._ids, **names})
+        known = known_names(self._reports.values(), {**self._ids, **names})
+        if known != self._known:
+            self._known = known
+            self._views.clear()
+        for name in self._reports.keys() - self._views.keys():
+            self._views[name] = make_view(self._reports[name], known)
+        views = [self._views.get(name) or _placeholder(name) for name in self._order]
         errors = self._errors
         return [as_unreachable(view, errors[view.name]) if view.name in errors else view for view in views]
+
+
+def _placeholder(name: str) -> NodeView:
+    return NodeView(name, False, 0.0, error="no response yet", error_reason=ErrorReason.UNREACHABLE, is_connecting=True)
 
 
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:

@@ -27,9 +27,10 @@ from corotui.workflow.operations import Operations
 
 async def with_diagnoses(report: IncidentReport, directory: Directory, shown: Sequence[RingEvent]) -> IncidentReport:
     """Return the report with what was diagnosed during its incidents. `shown` are the running monitor's events."""
-    if not report.incidents:
+    starts = [*(item.start for item in report.incidents), *(item.first for item in report.link_failures)]
+    if not starts:
         return report
-    stored = await asyncio.to_thread(latest_events, directory, report.incidents[0].start - EARLY_DIAGNOSIS)
+    stored = await asyncio.to_thread(latest_events, directory, min(starts) - EARLY_DIAGNOSIS)
     return with_kept_causes(report, (*stored, *shown))
 
 

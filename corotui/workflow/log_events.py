@@ -1,4 +1,4 @@
-"""Add the fencings and reboots in the nodes' logs to the events from monitoring."""
+"""Add the fencings, reboots, outages and fixes in the nodes' logs to the events from monitoring."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
-from corotui.monitor.event_kinds import EventCause, EventKind, EventSource
+from corotui.monitor.event_kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.fill import LONGEST
 from corotui.monitor.history.store import RingHistory, read_history
@@ -54,10 +54,8 @@ class LogEventReader(Operations):
 
         shells = await self.shells.open(nodes)
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-        began = time.time()
         logs = await collect_logs(shells, since, names, timeout=_LIVE_TIMEOUT if nodes else None, purpose=Purpose.POLL)
-        ahead = seconds_ahead(logs, began, time.time())
-        return await asyncio.to_thread(logged_events, logs, since, ahead=ahead)
+        return await asyncio.to_thread(logged_events, logs, since, ahead=seconds_ahead(logs))
 
     async def try_read(self, since: float, nodes: Sequence[str] | None = None) -> LoggedEvents:
         """Like `read`, but the result is empty if no log is readable. Monitoring does not require the logs."""
@@ -88,7 +86,7 @@ class LogEventReader(Operations):
 
     async def keep(self, found: LoggedEvents, *, record: bool) -> None:
         """Merge the events into the state and, if `record` is true, into the history."""
-        if not found.events and not found.departures:
+        if not (found.events or found.departures or found.corrections):
             return
         recent = tuple(event for event in found.events if event.at >= time.time() - SHOWN_PERIOD)
         shown = replace(found, events=recent).merged(self.state.ring_events)
@@ -98,7 +96,8 @@ class LogEventReader(Operations):
                 await asyncio.to_thread(self._record, found)
 
     def _record(self, found: LoggedEvents) -> None:
-        times = [*(event.at for event in found.events), *(departure.start for departure in found.departures)]
+        times = [event.at for event in (*found.events, *found.corrections)]
+        times += [departure.start for departure in found.departures]
         with RingHistory(self.directory) as history:
             history.revise(min(times) - _LOOK_BACK, found.merged)
 
@@ -214,11 +213,12 @@ class LiveLogEvents:
         if task.cancelled():
             return
         found = task.result()
-        # Monitoring sees promotions in Pacemaker's status.
-        events = (event for event in found.events if event.kind is not EventKind.RESOURCE_PROMOTED)
-        self._found = replace(found, events=tuple(replace(event, source=EventSource.LIVE) for event in events))
+        # Monitoring sees the recoveries in Pacemaker's status.
+        recoveries = tuple(event for event in found.events if event.kind in RECOVERIES)
+        events = [replace(event, source=EventSource.LIVE) for event in found.events if event.kind not in RECOVERIES]
+        self._found = replace(found, events=tuple(event for event in events if event.kind not in HISTORY_ONLY))
         self._read_at = began
-        await self._reader.keep(self._found, record=self._record)
+        await self._reader.keep(replace(found, events=tuple(events), corrections=recoveries), record=self._record)
 
 
 def _signs_of_fencing(ring: Ring) -> object:

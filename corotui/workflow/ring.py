@@ -31,7 +31,7 @@ from corotui.monitor.service_probes import ProbeWatch
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
-from corotui.monitor.suspensions import longest_pause
+from corotui.monitor.suspensions import LATE_REPORT, LateReports, longest_pause
 from corotui.monitor.watch import watch as watch_ring
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.cib_history import OperationResult
@@ -47,7 +47,7 @@ from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
 from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
-_LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
+_FIRST_SERVICES = 3.0  # seconds for which the logs of a gap wait for the first state of the services
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
@@ -113,9 +113,9 @@ class WatchedRing(Operations):
         disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         has_services = asyncio.Event()
-        filling = self._filling(expected, has_services) if record else disabled
+        late = LateReports()
+        filling = self._filling(expected, has_services, late) if record else disabled
         reached_at = time.time()
-        late_until = 0.0
         is_first = True
         async with (
             recorder if record else disabled as record_change,
@@ -124,7 +124,7 @@ class WatchedRing(Operations):
             aclosing(ProbeWatch(self.state.cluster.services)) as probes,
         ):
             async for seen in changes:
-                change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
+                change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late.until else seen
                 if not (isinstance(change, Ring) and runs_only_default_conf(change.nodes)):
                     record_change(change)  # the history begins with the cluster
                 if isinstance(change, Ring):
@@ -140,7 +140,10 @@ class WatchedRing(Operations):
                         # A long pause means that this machine was suspended or offline.
                         if time.time() - reached_at > longest_pause(interval):
                             fill_gap_since(reached_at)
-                            late_until = 0.0 if is_first else time.time() + _LATE_EVENT_WINDOW
+                            if not is_first:
+                                late.begin(time.time())
+                        if any(view.is_outdated for view in change.nodes):
+                            late.extend(time.time())
                         reached_at = time.time()
                         is_first = False
                 else:
@@ -181,7 +184,7 @@ class WatchedRing(Operations):
 
     @asynccontextmanager
     async def _filling(
-        self, expected: ExpectedRing, has_services: asyncio.Event
+        self, expected: ExpectedRing, has_services: asyncio.Event, late: LateReports
     ) -> AsyncIterator[Callable[[float], None]]:
         """Reconstruct the cluster events from before monitoring started, using the nodes' systemd journals.
 
@@ -190,13 +193,14 @@ class WatchedRing(Operations):
         """
         tasks: list[asyncio.Task[None]] = []
 
-        def begin(since: float, wait: float = _LATE_EVENT_WINDOW) -> None:
-            tasks.append(asyncio.create_task(fill(since, wait)))
+        def begin(since: float) -> None:
+            tasks.append(asyncio.create_task(fill(since)))
 
-        async def fill(since: float, wait: float) -> None:
+        async def fill(since: float) -> None:
             resumed_at = time.time()
-            await asyncio.sleep(wait)
-            await wait_for_event(has_services, _LATE_EVENT_WINDOW)  # reading the logs would delay the present state
+            while 0 < (wait := late.until - time.time()) <= LATE_REPORT:  # noqa: ASYNC110 - a deadline that moves
+                await asyncio.sleep(wait)
+            await wait_for_event(has_services, _FIRST_SERVICES)  # reading the logs would delay the present state
             async with asyncio.TaskGroup() as group:
                 group.create_task(replay_gap(since))
                 logged = await self.log_events.read_unmonitored(resumed_at)
@@ -211,7 +215,7 @@ class WatchedRing(Operations):
                 events = sorted((*known, *found), key=lambda event: event.at)
                 self.store.update(ring_events=tuple(events[-MAX_RING_EVENTS:]))
 
-        begin(time.time(), wait=0.0)
+        begin(time.time())
         try:
             yield begin
         finally:

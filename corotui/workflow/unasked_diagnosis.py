@@ -133,8 +133,9 @@ class UnaskedDiagnosis(Operations):
         for finding in diagnosis.problems[:_MAX_EVENTS]:
             is_transient = finding.code in TRANSIENT_CODES and finding.code != UNEXPLAINED
             # Evidence from a cluster that was changing can mislead. A flapping one is always changing, so two
-            # diagnoses that agree count too.
+            # diagnoses that agree count too, and so does a certain cause that the overview still shows.
             is_reliable = diagnosis.is_about(ring) or (finding.key in earlier and bool(symptoms_of(ring)))
+            is_reliable = is_reliable or (finding.certain and finding in diagnosis.lasting_causes(ring))
             step = diagnosis.guidance.step_for(finding)
             is_new = finding.key not in self._announced or (bool(step) and not self._announced[finding.key])
             if is_reliable and is_new and not is_transient:

@@ -23,6 +23,7 @@ from pathlib import Path
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.compiled_code import keep_compiled_code
+from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.ring_faults import seeded_faults
 from tests.support.nodes.ring_setup import conf_text, form_ring
 from tests.support.terminal import Terminal
@@ -70,6 +71,7 @@ def measure(practice: PracticeCluster, minutes: int, seed: int) -> dict[str, obj
         exporter = subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         stack.callback(exporter.terminate)
         pool = stack.enter_context(ThreadPoolExecutor(1))
+        console.wait_for("quorate")
         _wait(console, _MINUTE / 2)
         summary: dict[str, object] = {"idle_console_cores_before": _idle_share(console)}
         print(json.dumps(summary), flush=True)
@@ -106,6 +108,7 @@ def main() -> None:
         conf = conf_text(practice).replace("\ttoken: 1000\n", "")
         (practice.directory / "corosync.conf").write_text(conf)
         form_ring(practice, conf)
+        assert corotui("facts", practice.directory).returncode == 0  # the console of a new directory waits for a key
         print(json.dumps(measure(practice, args.minutes, args.seed)))
     finally:
         practice_clusters.down(name)

@@ -17,7 +17,7 @@ from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, I
 from corotui.monitor.stability.samples import SampledPast
 from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
-from corotui.monitor.suspensions import Suspensions
+from corotui.monitor.suspensions import LateReports, Suspensions
 from corotui.monitor.symptoms import symptoms_of
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
 from tests.support.stability import failed_link, node_log, paused, with_past
@@ -242,3 +242,58 @@ def test_losses_during_a_suspension_are_told_once_after_it() -> None:
     stability = assess(RING, {}, past_of(**switch_outage()), NOW)
     assert len(describe_missed(stability, period)) == 2
     assert not describe_missed(stability, Period(NOW - 200, NOW))
+
+
+def test_late_reports_end_with_the_last_announced_change_and_have_a_limit() -> None:
+    late = LateReports()
+    late.extend(NOW - 1)
+    assert late.until < NOW - 1
+    late.begin(NOW)
+    ends = []
+    for second in (2, 4, 6, 8, 20):
+        late.extend(NOW + second)
+        ends.append(late.until - NOW)
+    assert ends == [5, 7, 9, 10, 10]
+
+
+def restarted(age: float, *before: tuple[float, str]) -> list[tuple[float, str]]:
+    return [*before, (age, STARTED), (age - 0.5, formed("1.20", " joined: 1"))]
+
+
+RAN = (900.0, formed("1.a"))
+
+
+@pytest.mark.parametrize(
+    ("third", "count"),
+    [
+        (restarted(298, RAN), 1),
+        (restarted(298, RAN, (800.0, STOPPING)), 1),
+        ([RAN, (299.0, formed("1.20", " joined: 1"))], 0),
+    ],
+    ids=["also reset", "had been stopped", "kept running"],
+)
+def test_power_cut_of_all_nodes_counts_once(third: list, count: int) -> None:
+    past = past_of(node1=restarted(300, RAN), node2=restarted(299, RAN), node3=third)
+    assert [(item.at, item.nodes) for item in of_kind(past, DisturbanceKind.ALL_DOWN)] == [(NOW - 300, ())] * count
+    assert assess(RING, {}, past, NOW).is_unstable == bool(count)
+
+
+def test_orderly_restart_of_all_nodes_is_no_outage() -> None:
+    past = past_of(**dict.fromkeys(NAMES, restarted(300, RAN, (400.0, STOPPING))))
+    assert not of_kind(past, DisturbanceKind.ALL_DOWN)
+
+
+@pytest.mark.parametrize(
+    ("age", "last_line", "count"), [(340, "Started Backup.", 1), (340, "Journal stopped", 0), (90000, "Started X.", 0)]
+)
+def test_power_cut_of_a_calm_cluster_is_seen_in_the_end_of_the_last_boot(age: int, last_line: str, count: int) -> None:
+    logs = {}
+    for node in NAMES:
+        lines = [f"{NOW - at:.6f} {node} corosync[7]: {text}" for at, text in restarted(300)]
+        logs[node] = node_log(node, "\n".join((*lines, f"ended {NOW - age:.6f} {node} systemd[1]: {last_line}")), NOW)
+    assert len(of_kind(logged_past(RING, logs), DisturbanceKind.ALL_DOWN)) == count
+
+
+def test_path_to_a_node_that_lost_power_a_moment_earlier_is_not_a_failed_link() -> None:
+    past = past_of(node1=restarted(300, RAN), node2=restarted(299, RAN, *links(330, [1], "down")))
+    assert not of_kind(past, DisturbanceKind.LINK_FAILURE)

@@ -207,3 +207,27 @@ def test_journal_replay_reports_restart_as_leave_and_join(size: int) -> None:
         events, ring = replay(cluster.ring(healthy), journals, cluster.expected, until=100.0)
         assert outlines(events) == left_and_joined(cluster, restarted), f"seed {seed}"
         assert ring.members == cluster.names
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: int) -> None:
+    cluster = Cluster.of(size)
+    ids = " ".join(name[-1] for name in cluster.names)
+    journals = {}
+    for number, name in enumerate(cluster.names, 1):
+        texts = {
+            50 + number / 10: "Starting corosync.service - Corosync Cluster Engine...",
+            52.0: f"[TOTEM ] A new membership ({number}.f0) was formed. Members joined: {number}",
+            52.01: "[QUORUM] This node is within the non-primary component",
+            52.02: f"[QUORUM] Members[1]: {number}",
+            55.0: "[TOTEM ] A new membership (1.f4) was formed. Members",
+            55.01: "[QUORUM] This node is within the primary component",
+            55.02: f"[QUORUM] Members[{size}]: {ids}",
+        }
+        journals[name] = [
+            LoggedLine(at, name, text, "systemd" if at < 52 else "corosync") for at, text in texts.items()
+        ]
+    events, ring = replay(cluster.ring(cluster.healthy()), journals, cluster.expected, until=100.0)
+    assert {event.kind for event in events} <= {EventKind.COROSYNC_STARTED, EventKind.NODE_JOINED}
+    assert events[-1].fields.quorate
+    assert ring.members == cluster.names

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.failover_test.model import CaseResult, LoggedEvidence
@@ -34,7 +33,6 @@ async def add_log_evidence(test: FailoverRun) -> None:
     result = record.results[-1]
     slow_nodes = SlowNodePolicy()
     timer = asyncio.get_running_loop().call_later(_PATIENCE, slow_nodes.give_up.request)
-    began = time.time()
     try:
         shells = test.context.access.shells
         logs = await collect_logs(shells, result.began, record.expected_ring.names, slow_nodes=slow_nodes)
@@ -45,8 +43,7 @@ async def add_log_evidence(test: FailoverRun) -> None:
         return
     finally:
         timer.cancel()
-    ahead = seconds_ahead(logs, began, time.time())
-    test.update_result(logged=await asyncio.to_thread(find_log_evidence, logs, result, ahead))
+    test.update_result(logged=await asyncio.to_thread(find_log_evidence, logs, result, seconds_ahead(logs)))
 
 
 def find_log_evidence(logs: LogSet, result: CaseResult, ahead: float = 0.0) -> LoggedEvidence:

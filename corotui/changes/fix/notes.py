@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.kept_causes import kept_cause, note_text
+from corotui.diagnosis.doctor.kept_causes import kept_cause
+from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.directory.lock import operator_name
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import RemoteScript
@@ -33,7 +34,7 @@ async def note_fixes(shells: Shells, findings: Sequence[Finding], began: float) 
     words = []
     for finding in findings[:_MAX_NOTES]:
         if finding.role is Role.PROBLEM and finding.severity is Severity.ERROR and finding.chosen_remedies:
-            words += [finding.code, note_text(kept_cause(finding, began), finding.chosen_remedies[0].title)]
+            words += [finding.code, note_text(kept_cause(finding, began, finding.chosen_remedies[0].title))]
     if words:
         seconds = f"{max(0.0, time.time() - began):.0f}"
         await on_nodes(shells, lambda shell: _SCRIPT.run(shell, operator_name(), seconds, *words))

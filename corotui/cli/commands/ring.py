@@ -10,6 +10,7 @@ import json
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, suppress
+from dataclasses import replace
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
@@ -33,6 +34,7 @@ from corotui.monitor.history.store import Gap, HistoryReader, gaps, past_ring, r
 from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.resource_events import outages_in
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import describe_missed, loss_events, with_losses
@@ -128,7 +130,7 @@ _SHORTEST_AXIS = 900.0  # seconds; a cell should not be shorter than the interva
 _MAX_LANES = 64
 _GRAPH_LINES = 7
 _SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
-_READ_LOGS_HINT = "Use --read-logs to list the token losses, fencings, reboots and promotions in the nodes' logs."
+_READ_LOGS_HINT = "Use --read-logs to list the token losses, fencings, reboots and outages in the nodes' logs."
 
 
 async def history(args: argparse.Namespace, out: Output) -> int:
@@ -166,6 +168,7 @@ async def history(args: argparse.Namespace, out: Output) -> int:
             ring = await workflow.status.query(look_back=now - moment)
         events = logged.merged(events)
         past = past if ring.stability is None else merged_past(past, ring.stability.past)
+        past = replace(past, outages=outages_in(events))
         links |= {link.link for link in ring.links}
         if logged.unread:
             out.important(f"The logs of {', '.join(logged.unread)} could not be read, so events may be missing.")

@@ -19,6 +19,7 @@ from corotui.diagnosis.incidents.change_text import error_text
 from corotui.diagnosis.incidents.downtime_text import downtime_text
 from corotui.diagnosis.incidents.model import (
     Confidence,
+    DowntimeEnding,
     FenceOutcome,
     Incident,
     IncidentKind,
@@ -181,7 +182,9 @@ def _recent_finding(recent: Sequence[Incident]) -> Finding:
     ]
     if others[_MAX_LISTED:]:
         lines.append(f"{format_count(len(others) - _MAX_LISTED, 'more incident')} in the last 24 hours")
-    finding = incident_finding(main)
+    # After a fix, the logs are older than the other findings, which show what still lasts.
+    ended = tuple(downtime for downtime in main.downtimes if downtime.ending is not DowntimeEnding.ONGOING)
+    finding = incident_finding(replace(main, downtimes=ended))
     return replace(finding, evidence=(*finding.evidence, *(Evidence(line, source="logs") for line in lines)))
 
 

@@ -6,7 +6,8 @@ its time fits, and if it breaks what has failed, by the dependencies in `assessm
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Final
@@ -17,17 +18,17 @@ from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
     Incident,
     IncidentReport,
     KeptCause,
+    LinkFailures,
     PreventionKind,
     TriggerKind,
     UnknownKind,
 )
 from corotui.monitor.event_kinds import EventKind
-from corotui.patterns import regex
-from corotui.stack.logs.model import LogEvent
 
 if TYPE_CHECKING:
     from corotui.monitor.model import RingEvent
@@ -37,7 +38,6 @@ EARLY_DIAGNOSIS: Final = 10.0
 _LATE_DIAGNOSIS = 15.0  # seconds after the recovery in which a diagnosis that began before it may end
 _AT_THE_TIME = 600.0  # seconds; what is diagnosed later may have begun after the incident
 _MAX_TEXT = 250  # characters; a note must fit into a log line
-_NOTE = regex(r"(Certain|Likely) cause on ([^:]{1,200}): (.+?) \| Evidence: (.*?) ?\| Fix: (.+)")
 _PARTS = {
     **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
     **dict.fromkeys((TriggerKind.PACKETS_REJECTED, TriggerKind.RECEIVE_FAILED), Part.DELIVERY),
@@ -68,54 +68,51 @@ def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
     return subjects_on(nodes or ("",), part)
 
 
-def kept_cause(finding: Finding, at: float) -> KeptCause:
+def kept_cause(finding: Finding, at: float, fix: str = "") -> KeptCause:
     """Return what is kept of a finding, without secrets."""
     proof = next((item.text for item in finding.evidence if item.source not in (CHANGED, COMPARED)), "")
     nodes = tuple(sorted(affected_nodes(finding)))
-    return KeptCause(finding.code, _kept(finding.what.removesuffix(".")), nodes, at, finding.certain, _kept(proof))
+    title = _kept(finding.what.removesuffix("."))
+    return KeptCause(finding.code, title, nodes, at, finding.certain, _kept(proof), _kept(fix))
 
 
 def _kept(text: str) -> str:
     return excerpt(one_line(outgoing_text(text), limit=4 * _MAX_TEXT), _MAX_TEXT)
 
 
-def note_text(cause: KeptCause, fix: str) -> str:
-    """Return the diagnosis as it is noted on the nodes. `_NOTE` reads it, so never reword it."""
-    certainty = "Certain" if cause.is_certain else "Likely"
-    nodes = " ".join(cause.nodes[:4]) or "-"
-    return f"{certainty} cause on {nodes}: {cause.title} | Evidence: {cause.proof} | Fix: {_kept(fix)}"
-
-
 def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -> IncidentReport:
     """Return the report with the diagnoses from its notes and from the monitor's events."""
-    causes = sorted((*_noted(report.fix_notes), *_monitored(events)), key=lambda cause: cause.at)
-    if not causes:
-        return report
+    # A problem with a link number has left the other links working, so it has cost no node its membership.
+    by_link: dict[int | None, list[KeptCause]] = defaultdict(list)
+    for event in events:
+        if (kept := _monitored(event)) is not None:
+            by_link[event.fields.link].append(kept)
+    causes = sorted((*noted_causes(report.fix_notes), *by_link[None]), key=lambda cause: cause.at)
+    links = tuple(_with_link_cause(failures, by_link[failures.link]) for failures in report.link_failures)
     incidents = report.incidents
     completed = []
     for position, incident in enumerate(incidents, 1):
         until = _end(incident, incidents[position:])
         during = [cause for cause in causes if incident.start - EARLY_DIAGNOSIS <= cause.at <= until]
         completed.append(_with_cause(incident, during))
-    return replace(report, incidents=tuple(completed))
+    return replace(report, incidents=tuple(completed), link_failures=links)
 
 
-def _noted(notes: Iterable[LogEvent]) -> Iterator[KeptCause]:
-    for note in notes:
-        if match := _NOTE.fullmatch(note.detail):
-            certainty, nodes, title, proof, fix = match.groups()
-            names = tuple(name for name in nodes.split() if name != "-")
-            began = note.at - (note.seconds or 0.0)
-            yield KeptCause(note.action, title, names, began, certainty == "Certain", proof, fix, note.user, began)
+def _monitored(event: RingEvent) -> KeptCause | None:
+    fields = event.fields
+    if event.kind is not EventKind.DIAGNOSED or not fields.code or not fields.title:
+        return None
+    nodes = fields.nodes or ((event.node,) if event.node else ())
+    return KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
 
 
-def _monitored(events: Iterable[RingEvent]) -> Iterator[KeptCause]:
-    """A problem with a link number has left the other links working, so it has cost no node its membership."""
-    for event in events:
-        fields = event.fields
-        if event.kind is EventKind.DIAGNOSED and fields.code and fields.title and fields.link is None:
-            nodes = fields.nodes or ((event.node,) if event.node else ())
-            yield KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
+def _with_link_cause(failures: LinkFailures, causes: Sequence[KeptCause]) -> LinkFailures:
+    until = failures.last + (_AT_THE_TIME if failures.longest is None else failures.longest + _LATE_DIAGNOSIS)
+    subjects = subjects_on(failures.ends or ("",), Part.DELIVERY)
+    for cause in causes:
+        if failures.first - EARLY_DIAGNOSIS <= cause.at <= until and _explains(cause, subjects):
+            return replace(failures, diagnosis=replace(cause, is_trigger=True))
+    return failures
 
 
 def _end(incident: Incident, later: Sequence[Incident]) -> float:

@@ -179,7 +179,7 @@ def _assign_outages(index: EventIndex, drafts: Sequence[_Draft], changes: Sequen
         owners = {id(draft): draft for draft in (cause, *prolonging) if draft is not None}
         for draft in owners.values():
             draft.downtimes.append(downtime)
-        if not owners and not downtime.may_be_clone:
+        if not owners and downtime.nodes and not downtime.may_be_clone:
             unexplained.append(downtime)
     return unexplained
 
@@ -299,7 +299,8 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
     fencings = draft.fencings
     if episode.is_empty:
         kind = IncidentKind.PLANNED_INTERRUPTION if trigger.user else IncidentKind.SERVICE_INTERRUPTED
-        return kind, [downtime.nodes[0] for downtime in draft.downtimes if downtime.resource == trigger.subject]
+        own = [downtime for downtime in draft.downtimes if downtime.resource == trigger.subject]
+        return kind, [node for downtime in own for node in downtime.nodes[:1]]
     succeeded = [fencing for fencing in fencings if fencing.outcome is FenceOutcome.SUCCEEDED]
     resets = [
         fencing.target

@@ -29,10 +29,11 @@ class _Sample:
 class ClockOffsets:
     """The offset of each node's clock from that of a reference node, over time."""
 
-    def __init__(self, events: Iterable[LogEvent]) -> None:
+    def __init__(self, events: Iterable[LogEvent], ahead: Mapping[str, float]) -> None:
+        """`ahead` has the offsets from this machine's clock, if they are known."""
         rings = _shared_rings(events)
         self._samples: dict[str, list[_Sample]] = defaultdict(list)
-        reference = _reference(rings)
+        reference = _reference(rings, ahead)
         for ring in rings:
             if reference not in ring:
                 continue
@@ -117,11 +118,11 @@ def _is_early(ring: str) -> bool:
         return True
 
 
-def _reference(rings: Iterable[Mapping[str, LogEvent]]) -> str:
-    """Return the node that most often agrees with the median of all clocks."""
+def _reference(rings: Iterable[Mapping[str, LogEvent]], ahead: Mapping[str, float]) -> str:
+    """Return the node that most often agrees with the median of all clocks. This machine's clock breaks a tie."""
     agreements: dict[str, int] = defaultdict(int)
     for ring in rings:
         middle = median(event.at for event in ring.values())
         for node, event in ring.items():
             agreements[node] += abs(event.at - middle) <= _MIN_SKEW + event.line.resolution
-    return max(sorted(agreements), key=agreements.__getitem__, default="")
+    return max(sorted(agreements), key=lambda node: (agreements[node], -abs(ahead.get(node, 0.0))), default="")

@@ -1,4 +1,4 @@
-"""Derive the events that monitoring cannot see in the cluster state: fencings, reboots and past promotions. No I/O."""
+"""Derive the events that monitoring cannot see, or has missed: fencings, reboots, outages and fixes. Pure."""
 
 from __future__ import annotations
 
@@ -9,11 +9,23 @@ from operator import attrgetter
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt
-from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
+from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Incident, TriggerKind
+from corotui.diagnosis.incidents.model import (
+    Confidence,
+    DowntimeEnding,
+    DowntimeKind,
+    FenceMethod,
+    FenceOutcome,
+    Fencing,
+    Incident,
+    IncidentReport,
+    TriggerKind,
+)
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource
+from corotui.monitor.history.store import SAME_EVENT
 from corotui.monitor.logged_events import FencedDeparture, LoggedEvents
 from corotui.monitor.model import RingEvent
 from corotui.stack.logs.kinds import LogKind
@@ -31,9 +43,10 @@ _METHOD_CAUSES = {
 
 def logged_events(logs: LogSet, since: float, *, ahead: float = 0.0) -> LoggedEvents:
     """Return the events since a time. `ahead` is how many seconds the nodes' clocks are ahead of this machine's."""
-    incidents = analyse(logs).incidents
     index = EventIndex(logs)
-    found = (*_fencings(incidents), *_reboots(index), *_promotions(index))
+    report = analyse_index(index, None)
+    incidents = report.incidents
+    found = (*_fencings(incidents), *_reboots(index), *_recoveries(index, incidents), *_fixes(report))
     shifted = (replace(event, at=event.at - ahead, source=EventSource.JOURNAL) for event in found)
     return LoggedEvents(
         tuple(sorted((event for event in shifted if event.at >= since), key=attrgetter("at"))),
@@ -99,8 +112,32 @@ def _reboots(index: EventIndex) -> Iterator[RingEvent]:
         yield RingEvent(reboot.at, EventKind.NODE_REBOOTED, severity, reboot.node, fields)
 
 
-def _promotions(index: EventIndex) -> Iterator[RingEvent]:
-    for event in index.find((LogKind.OPERATION_RESULT,)):
-        if event.ok and event.action == "promote":
-            fields = EventFields(resource=event.resource)
-            yield RingEvent(event.at, EventKind.RESOURCE_PROMOTED, Severity.INFO, event.target, fields)
+def _recoveries(index: EventIndex, incidents: Sequence[Incident]) -> list[RingEvent]:
+    """Return an event for each promotion, and for the end of each outage, with the length that `why` states."""
+    events = {}
+    for line in index.find((LogKind.OPERATION_RESULT,)):
+        if line.ok and line.action == "promote":
+            fields = EventFields(resource=line.resource)
+            event = RingEvent(line.at, EventKind.RESOURCE_PROMOTED, Severity.INFO, line.target, fields)
+            events[line.at, line.resource] = event
+    for downtime in (downtime for incident in incidents for downtime in incident.downtimes):
+        if not downtime.resource or downtime.may_be_clone or downtime.ending is not DowntimeEnding.RECOVERED:
+            continue
+        assert downtime.end is not None
+        fields = EventFields(resource=downtime.resource, seconds=round(downtime.at_least, 2))
+        event = RingEvent(downtime.end, EventKind.RESOURCE_STARTED, Severity.INFO, downtime.recovered_on, fields)
+        if downtime.kind is DowntimeKind.PROMOTED_ROLE:
+            event = replace(event, kind=EventKind.RESOURCE_PROMOTED)
+        elif downtime.nodes and downtime.recovered_on not in downtime.nodes:
+            event = replace(event, kind=EventKind.RESOURCE_MOVED, severity=Severity.WARNING)
+        events[downtime.end, downtime.resource] = event
+    return list(events.values())
+
+
+def _fixes(report: IncidentReport) -> Iterator[RingEvent]:
+    seen_at: dict[str, float] = {}
+    for cause in noted_causes(report.fix_notes):
+        if cause.at - seen_at.get(cause.fix, -inf) > SAME_EVENT:
+            fields = EventFields(title=f"Fix: {cause.fix}", operator=cause.fixed_by or None, code=cause.code)
+            yield RingEvent(cause.at, EventKind.OPERATION, fields=fields)
+        seen_at[cause.fix] = cause.at

@@ -9,6 +9,7 @@ from math import inf
 
 from corotui.diagnosis.incidents.clocks import ClockOffsets
 from corotui.diagnosis.incidents.evidence import Silence
+from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.messages import PACEMAKER_PROGRAMS
 from corotui.stack.logs.model import JOURNAL, GapKind, LogEvent, NodeLogs
 
@@ -28,16 +29,17 @@ class Topic(Enum):
     """Pacemaker or Proxmox HA."""
 
 
+_TOPICS = {"corosync": Topic.COROSYNC, **dict.fromkeys(MANAGER_PROGRAMS, Topic.MANAGER)}
+
+
 class LogCoverage:
     """The covered periods by node and topic, on the common clock."""
 
     def __init__(self, nodes: Iterable[NodeLogs], events: Sequence[LogEvent], clocks: ClockOffsets) -> None:
         topics: dict[tuple[str, str], set[Topic]] = defaultdict(set)
         for event in events:
-            if event.line.program == "corosync":
-                topics[event.node, event.line.source].add(Topic.COROSYNC)
-            elif event.line.program in MANAGER_PROGRAMS:
-                topics[event.node, event.line.source].add(Topic.MANAGER)
+            if topic := _TOPICS.get(event.line.program):
+                topics[event.node, event.line.source].add(topic)
         periods: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
         for logs in nodes:
             for name, first, last in _reliable_sources(logs):
@@ -46,6 +48,8 @@ class LogCoverage:
                 for topic in Topic if name == JOURNAL else topics[logs.node, name]:
                     periods[logs.node, topic].append(period)
         self._periods = {key: _merged(found) for key, found in periods.items()}
+        for key, hole in _holes(events):
+            self._periods[key] = _without(self._periods.get(key, []), hole)
 
     def until(self, node: str, topic: Topic, start: float) -> float:
         """Return the end of the covered period that contains `start`, or minus infinity if there is none."""
@@ -57,6 +61,32 @@ class LogCoverage:
     def silence(self, node: str, topic: Topic, start: float, end: float) -> Silence | None:
         """Return the period if the node's log covers all of it. The caller checks that it has no contrary line."""
         return Silence(node, start, end) if self.until(node, topic, start) >= end else None
+
+
+def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, Topic], _Period]]:
+    """Yield the periods in which journald's rate limit has dropped lines, or may have.
+
+    journald reports that only with the unit's next line (journald-rate-limit.c). So once the limit has been reached,
+    nothing is known after the last line either.
+    """
+    last_lines: dict[tuple[str, Topic], float] = {}
+    limited = set()
+    for event in events:
+        if event.kind is LogKind.LINES_DROPPED:
+            key = (event.node, Topic.COROSYNC if event.unit == "corosync" else Topic.MANAGER)
+            limited.add(key)
+            yield key, (last_lines.get(key, -inf), event.at)
+        elif topic := _TOPICS.get(event.line.program):
+            last_lines[event.node, topic] = event.at
+    for key in limited:
+        yield key, (last_lines.get(key, -inf), inf)
+
+
+def _without(periods: Iterable[_Period], hole: _Period) -> list[_Period]:
+    parts = []
+    for first, last in periods:
+        parts += [(first, min(last, hole[0])), (max(first, hole[1]), last)]
+    return [(first, last) for first, last in parts if first < last]
 
 
 def _reliable_sources(logs: NodeLogs) -> Iterator[tuple[str, float, float]]:

@@ -44,9 +44,9 @@ def service_downtime(index: EventIndex, outage: TrackedOutage) -> Downtime | Non
         0.0,
         None,
         outage.resource,
-        (outage.node,),
+        (outage.node,) if outage.node else (),
         ending=DowntimeEnding.UNKNOWN,
-        may_be_clone=kind is ResourceType.UNKNOWN,
+        may_be_clone=kind is ResourceType.UNKNOWN and bool(outage.node),
         evidence=tuple(outage.evidence[:_MAX_EVIDENCE]),
     )
     if removal := _removal(index, outage):
@@ -71,7 +71,7 @@ def service_downtime(index: EventIndex, outage: TrackedOutage) -> Downtime | Non
 
 def _ran_there_too(index: EventIndex, outage: TrackedOutage, node: str, proven: float) -> bool:
     """True if an instance on a second node was stopped together with the last one."""
-    if node == outage.node:
+    if outage.node in (node, ""):
         return False
     for event in reversed(index.find((LogKind.OPERATION_RESULT,), outage.noticed - _ONE_STEP, proven)):
         if event.resource == outage.resource and (event.action == "start" or event.target == node):

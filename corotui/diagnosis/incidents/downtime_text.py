@@ -5,6 +5,7 @@ from __future__ import annotations
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
+from corotui.monitor.stability.text import describe_link
 from corotui.stack.logs.kinds import LogKind
 
 _ROUNDING = 1.0  # seconds that a lower bound loses if the timestamps have no fractions
@@ -85,7 +86,8 @@ def _new_place(downtime: Downtime) -> str:
         return ""
     if downtime.recovered_on in downtime.nodes:
         return f", and restarted on {downtime.recovered_on}"
-    return f", and {'started on' if downtime.may_be_clone else 'moved to'} {downtime.recovered_on}"
+    has_moved = bool(downtime.nodes) and not downtime.may_be_clone
+    return f", and {'moved to' if has_moved else 'started on'} {downtime.recovered_on}"
 
 
 def _time_after(start: float, at: float) -> str:
@@ -95,15 +97,15 @@ def _time_after(start: float, at: float) -> str:
 
 
 def link_failures_text(failures: LinkFailures) -> str:
-    """Describe the failures of one link, such as "Link 1 from node1 to node2 failed 6 times in 38 min 0 s"."""
-    place = f"from {failures.node} to {failures.peer}" if failures.peer else f"of {failures.node}"
+    """Describe the failures of one link, such as "Link 1 to node2 failed 6 times in 38 min 0 s"."""
+    link = "Link" + describe_link(failures.link, failures.ends).removeprefix("link")
     when = f"at {format_datetime(failures.first)}"
     if failures.count > 1:
         period = format_seconds(failures.last - failures.first)
         when = f"{format_count(failures.count, 'time')} in {period}, last at {format_datetime(failures.last)}"
     failed = "was cut by a failover test" if failures.is_test else "failed"
     if failures.longest is None:
-        return f"Link {failures.link} {place} {failed} {when}."
+        return f"{link} {failed} {when}."
     longest = format_seconds(failures.longest)
     duration = f"at most {longest} each" if failures.count > 1 else longest
-    return f"Link {failures.link} {place} {failed} {when}, for {duration}."
+    return f"{link} {failed} {when}, for {duration}."

@@ -48,6 +48,7 @@ _CRASH_KINDS = frozenset(
     {LogKind.COROSYNC_FAILED, LogKind.COROSYNC_KILLED, LogKind.COROSYNC_CONNECTION_LOST, LogKind.KERNEL_PANIC}
 )
 _STOP_KINDS = frozenset({LogKind.PACEMAKER_STOPPING, LogKind.COROSYNC_STOPPING, LogKind.SHUTDOWN})
+_START_KINDS = (LogKind.COROSYNC_STARTED, LogKind.PACEMAKER_STARTED)
 _FENCE_SUCCESS_KINDS = frozenset(
     {LogKind.FENCE_CONFIRMED_MANUALLY, LogKind.FENCE_WATCHDOG_ASSUMED, LogKind.PVE_FENCE_CONFIRMED}
 )
@@ -238,6 +239,8 @@ class _Sweep:
         keys = [(kind, subject) for kind in kinds for subject in subjects]
         # A survivor that loses quorum is the subject of the loss, but the node that left explains it.
         keys += [(kind, node) for kind in kinds for node in self._departed(signal, event)]
+        if event.kind is LogKind.TOKEN_LOST:  # a paused node notices its own loss only when it runs again
+            keys.append((_Pending.REJOIN, event.node))
         if signal is Signal.RESOURCE:
             keys.append((_Pending.RESOURCE_START, event.resource))
             keys += [(kind, event.resource) for kind in kinds]  # a remote node's connection has the node's name
@@ -296,7 +299,7 @@ class _Sweep:
             return False
         stopped = set()
         for line in stop.of(Signal.STOP):
-            if not self._index.find((LogKind.COROSYNC_STARTED,), line.at + line.line.resolution, event.at, line.node):
+            if not self._index.find(_START_KINDS, line.at + line.line.resolution, event.at, line.node):
                 stopped.add(line.node)
         others = set(self._departed(Signal.LOSS, event)) - stopped
         if stopped and len(others) == 1 and others <= self._index.numbered_nodes:
@@ -326,7 +329,7 @@ class _Sweep:
                 continue
             if self._is_independent_of_stop(episode, signal, event) or _is_fenced_for_other_reason(episode, event):
                 continue
-            if self._is_loss_of_other(episode, event):
+            if self._is_failure_of_other(episode, signal, event):
                 continue
             if signal is Signal.RESOURCE and self._is_separate_failure(episode, event):
                 continue
@@ -343,14 +346,14 @@ class _Sweep:
                 return episode
         return None
 
-    def _is_loss_of_other(self, episode: Episode, event: LogEvent) -> bool:
-        """True if the ring has recovered from the episode, and then loses its token because of another node."""
-        if event.kind is not LogKind.TOKEN_LOST or episode.signals[0][1].kind is not LogKind.TOKEN_LOST:
+    def _is_failure_of_other(self, episode: Episode, signal: Signal, event: LogEvent) -> bool:
+        """True if the ring has recovered from the episode, and then another node crashes or costs the token."""
+        if episode.signals[0][1].kind is not LogKind.TOKEN_LOST:
             return False
         if any(kind is _Pending.REJOIN for kind, _ in episode.pending) or episode.of(Signal.FENCE):
             return False
-        suspects = {self._index.token_suspect(loss) for loss in (episode.signals[0][1], event)}
-        return len(suspects - {""}) == 2
+        culprit = event.node if signal is Signal.CRASH and episode.rejoins else self._index.token_suspect(event)
+        return len({self._index.token_suspect(episode.signals[0][1]), culprit} - {""}) == 2
 
     def _lacks_membership(self, episode: Episode) -> bool:
         """True if the logs show only a lost token, and not who left. People shorten logs."""

@@ -58,7 +58,7 @@ class EventIndex:
     def __init__(self, logs: LogSet) -> None:
         self.logs = logs
         self.names = NodeNames(logs)
-        self.clocks = ClockOffsets(logs.events)
+        self.clocks = ClockOffsets(logs.events, logs.clocks_ahead)
         ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
         self.events = list(_without_repeated_quorum(_without_repeated_members(_without_test_runs(ordered))))
         self._positions = {id(event): position for position, event in enumerate(self.events)}
@@ -158,17 +158,29 @@ class EventIndex:
         last = bisect_right(self.reboots, end, key=TIME)
         return [reboot for reboot in self.reboots[first:last] if node in ("", reboot.node)]
 
+    def is_after_total_outage(self, boot: LogEvent) -> bool:
+        """True for the first boot after all nodes were down together."""
+        down = set()
+        for reboot in self.reboots_between(boot.at, inf):
+            if reboot.last_line is not None and reboot.last_line < boot.at:
+                down.add(reboot.node)
+        return self.knows_all_nodes and len(down) > 1 and down >= set(self.nodes)
+
     @cached_property
-    def _token_losses(self) -> list[Disturbance]:
-        links = frozenset(self.links or {0})
-        return token_losses(RingLines(self.events, RingSetup(self.names.by_id, links=links)))
+    def ring_lines(self) -> RingLines:
+        """The events as the monitor reads them."""
+        return RingLines(self.events, RingSetup(self.names.by_id, links=frozenset(self.links or {0})))
+
+    @cached_property
+    def token_losses(self) -> list[Disturbance]:
+        return token_losses(self.ring_lines)
 
     def token_suspect(self, loss: LogEvent) -> str:
         """Return the one node to which the monitor attributes the lost token of a line, or ""."""
-        position = bisect_right(self._token_losses, loss.at, key=TIME)
+        position = bisect_right(self.token_losses, loss.at, key=TIME)
         if loss.kind is not LogKind.TOKEN_LOST or not position:
             return ""
-        node = self._token_losses[position - 1].node
+        node = self.token_losses[position - 1].node
         return node if node in self.nodes else ""
 
     def is_new_failure(self, event: LogEvent) -> bool:

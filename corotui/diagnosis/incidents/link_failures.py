@@ -12,54 +12,63 @@ from corotui.diagnosis.incidents.episodes import Episode, Signal
 from corotui.diagnosis.incidents.failover_tests import link_announcement
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import LinkFailures
+from corotui.monitor.stability.disturbances import link_failures
+from corotui.monitor.stability.flapping import by_common_end, common_ends
+from corotui.monitor.stability.model import Disturbance
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
-_AROUND_LOSS = 45.0  # seconds before and after the loss of a node in which its links go down
+_BEFORE_LOSS = 45.0  # seconds before the loss of a node in which its links go down
+_AFTER_LOSS = 10.0
 _MAX_EVIDENCE = 20
 
-_Failure = tuple[LogEvent, LogEvent | None]
+_Failure = tuple[Disturbance, list[LogEvent]]
 
 
 def find_link_failures(index: EventIndex, episodes: Sequence[Episode], since: float | None) -> tuple[LinkFailures, ...]:
-    """Return one summary for each link and pair of nodes, the most frequent failure first and tests last."""
+    """Return one summary for each link and its common end, the most frequent failure first and tests last."""
+    if not index.find((LogKind.LINK_DOWN,)):
+        return ()
     signals = (Signal.LOSS, Signal.STOP, Signal.CRASH, Signal.FENCE)
     events = [event for episode in episodes for event in episode.of(*signals)]
     changes = sorted(event.at for event in (*events, *index.find((LogKind.PVE_NODE_UNKNOWN,))))
-    by_link: dict[tuple[str, str, int], list[_Failure]] = defaultdict(list)
-    for event in index.find((LogKind.LINK_DOWN, LogKind.LINK_UP), -inf if since is None else since):
-        peer = "" if event.node_id is None else index.names.of_id(event.node_id)
-        failures = by_link[event.node, peer, event.link or 0]
-        if event.kind is LogKind.LINK_DOWN:
-            failures.append((event, None))
-        elif failures and failures[-1][1] is None:
-            failures[-1] = (failures[-1][0], event)
+    by_link: dict[tuple[int, bool], dict[Disturbance, list[LogEvent]]] = defaultdict(dict)
+    for failure, lines in link_failures(index.ring_lines, index.token_losses):
+        if (since is None or failure.at >= since) and not _has_led_to(failure, changes):
+            is_test = link_announcement(index, lines[0]) is not None
+            for line in lines:
+                by_link[line.link or 0, is_test].setdefault(failure, []).append(line)
     summaries = []
-    for (node, peer, link), failures in by_link.items():
-        alone = [failure for failure in failures if not _is_near(changes, failure[0].at)]
-        tested = [failure for failure in alone if link_announcement(index, failure[0])]
-        if real := [failure for failure in alone if failure not in tested]:
-            summaries.append(_summary(node, peer, link, real))
-        if tested:
-            summary = _summary(node, peer, link, tested)
-            lines = filter(None, [link_announcement(index, tested[-1][0])])
-            summaries.append(replace(summary, is_test=True, evidence=(*lines, *summary.evidence)))
-    # Both ends of a link log its failures.
-    by_pair: dict[tuple[frozenset[str], int, bool], LinkFailures] = {}
-    for summary in sorted(summaries, key=lambda summary: (summary.is_test, -summary.count, summary.node, summary.peer)):
-        by_pair.setdefault((frozenset((summary.node, summary.peer)), summary.link, summary.is_test), summary)
-    return tuple(by_pair.values())
+    for (link, is_test), failures in by_link.items():
+        for series in by_common_end(list(failures)):
+            summary = _summary(index, link, [(failure, failures[failure]) for failure in series])
+            announcement = link_announcement(index, failures[series[-1]][0])
+            if is_test and announcement is not None:
+                summary = replace(summary, is_test=True, evidence=(announcement, *summary.evidence))
+            summaries.append(summary)
+    return tuple(sorted(summaries, key=lambda summary: (summary.is_test, -summary.count, summary.node, summary.peer)))
 
 
-def _is_near(times: Sequence[float], at: float) -> bool:
-    position = bisect_right(times, at - _AROUND_LOSS)
-    return position < len(times) and times[position] <= at + _AROUND_LOSS
+def _has_led_to(failure: Disturbance, changes: Sequence[float]) -> bool:
+    """True if a node was lost or stopped just before a failure, or while the link was still down."""
+    position = bisect_right(changes, failure.at - _AFTER_LOSS)
+    until = failure.at + min(_BEFORE_LOSS, (failure.seconds or inf) + _AFTER_LOSS)
+    return position < len(changes) and changes[position] <= until
 
 
-def _summary(node: str, peer: str, link: int, failures: Sequence[_Failure]) -> LinkFailures:
-    durations = [up.at - down.at for down, up in failures if up is not None]
-    longest = max(durations) if len(durations) == len(failures) else None
-    lines = [event for failure in failures for event in failure if event is not None]
-    first = failures[0][0].at
-    last = failures[-1][0].at
-    return LinkFailures(node, peer, link, len(failures), first, last, longest, evidence=tuple(lines[-_MAX_EVIDENCE:]))
+def _summary(index: EventIndex, link: int, failures: Sequence[_Failure]) -> LinkFailures:
+    series = [failure for failure, _ in failures]
+    firsts = [lines[0] for _, lines in failures]
+    evidence = [event for line in firsts for event in (line, index.ring_lines.recovery(line)) if event is not None]
+    has_all_ends = len(evidence) == 2 * len(firsts)
+    return LinkFailures(
+        firsts[0].node,
+        "" if firsts[0].node_id is None else index.names.of_id(firsts[0].node_id),
+        link,
+        len(series),
+        series[0].at,
+        series[-1].at,
+        max(failure.seconds or 0.0 for failure in series) if has_all_ends else None,
+        ends=common_ends(series) or (),
+        evidence=tuple(evidence[-_MAX_EVIDENCE:]),
+    )

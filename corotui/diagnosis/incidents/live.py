@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import UTC, datetime
-from statistics import median
+from statistics import median_high, median_low
 from typing import Final
 
 from corotui.classes import dataclass
@@ -61,6 +61,10 @@ class NodeEvents:
     names: tuple[tuple[int, str], ...] = ()
     changes: Sequence[LogEvent] = ()
     unread: tuple[UnreadRecord, ...] = ()
+    clock: float | None = None
+    """The node's time when the read began, in whole seconds."""
+    ahead: float | None = None
+    """The seconds by which that is ahead of this machine's clock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,11 +120,10 @@ async def collect_logs(
     return _log_set(await _collect_nodes(shells, since, timeout, purpose, slow_nodes or SlowNodePolicy()), names or {})
 
 
-def seconds_ahead(logs: LogSet, began: float, ended: float) -> float:
-    """Return how far the nodes' clocks are ahead. A journal ends at the node's time of the read, rounded up."""
-    clocks = [source.last for node in logs.nodes for source in node.sources if source.name == JOURNAL and source.last]
-    clock = median(clocks) if clocks else began
-    return 0.0 if began <= clock <= ended + 1 else clock - began
+def seconds_ahead(logs: LogSet) -> float:
+    """Return how far most nodes' clocks are ahead. Of two in the middle, it is the one that is closer to this one."""
+    offsets = list(logs.clocks_ahead.values()) or [0.0]
+    return min(median_low(offsets), median_high(offsets), key=abs)
 
 
 async def _collect_nodes(
@@ -179,7 +182,9 @@ def _log_set(nodes: Sequence[NodeEvents], names: Mapping[int, str]) -> LogSet:
     events += missing_from(events, (event for node in nodes for event in node.history))
     known = {node_id: name for node in nodes for node_id, name in node.names}
     changes = tuple(event for node in nodes for event in node.changes)
-    return LogSet(tuple(events), tuple(node.logs for node in nodes), {**known, **names}, changes=changes)
+    ahead = {node.logs.node: node.ahead for node in nodes if node.ahead is not None}
+    logs = tuple(node.logs for node in nodes)
+    return LogSet(tuple(events), logs, {**known, **names}, changes=changes, clocks_ahead=ahead)
 
 
 async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> NodeEvents:
@@ -206,13 +211,17 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
             return error.stdout
         return result.stdout
 
+    began = time.time()
     try:
         output = await run(privileged=True)
     except AuthenticationError as error:
         if error.stage != "sudo":
             raise
         output = await run(privileged=False)
-    return await asyncio.to_thread(parse_output, shell.node, output, sentinel, age)
+    ended = time.time()
+    found = await asyncio.to_thread(parse_output, shell.node, output, sentinel, age)
+    assert found.clock is not None
+    return replace(found, ahead=0.0 if began - 1 <= found.clock <= ended else found.clock + 0.5 - began)
 
 
 def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvents:
@@ -247,6 +256,7 @@ def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvent
         tuple(_node_names(_text(sections, "nodes"))),
         [event for event in _changes(node, sections, clock) if now - age <= event.at <= now],
         tuple(_unread_records(node, sections, hung)),
+        float(header[1]),
     )
 
 

@@ -361,9 +361,10 @@ class ClockOffset(Statement):
 
 @dataclass(frozen=True, slots=True)
 class LinkFailures(Statement):
-    """The failures of one link between two nodes that belong to no incident."""
+    """The failures of one link that belong to no incident. A failed switch port counts once."""
 
     node: str
+    """With `peer`, the path that failed first."""
     peer: str
     """Empty for a ring of corosync 2, which fails as a whole."""
     link: int
@@ -374,6 +375,10 @@ class LinkFailures(Statement):
     """The seconds of the longest failure, or None if the logs do not show the end of every failure."""
     is_test: bool = False
     """True if a failover test caused these failures."""
+    ends: tuple[str, ...] = ()
+    """The node or the pair that all failed paths have in common. Empty if the link failed between all nodes."""
+    diagnosis: KeptCause | None = None
+    """What the doctor found at the time."""
 
 
 class EntryRole(StrEnum):

@@ -36,6 +36,7 @@ class TrackedOutage:
 
     resource: str
     node: str
+    """Empty if all nodes were down, and the logs do not show where it ran before."""
     noticed: float
     """The first sign of the failure, or the beginning of the stop."""
     earliest: float | None
@@ -138,6 +139,11 @@ class _Service:
         if self.name in failure.failed_resources or (instance is not None and instance.doubt is not None):
             outage.earliest = None
         self._open(outage, is_extra=instance is not None and instance.is_extra)
+
+    def lose_all_nodes(self, boot: LogEvent) -> None:
+        """Apply the first boot after a total outage. The logs need not show where the resource was before."""
+        if self.current is None and not self.serving:
+            self.suspected = TrackedOutage(self.name, "", boot.at, None, boot.at, [boot])
 
     def _may_have_served(self, failure: NodeFailure) -> bool:
         """True if the failed node may have had a second promoted instance, as Pacemaker saw no need for a new one."""
@@ -430,8 +436,11 @@ def find_outages(index: EventIndex, node_failures: Iterable[NodeFailure]) -> lis
         if isinstance(step, NodeFailure):
             if step.node not in recent or recent[step.node].until < step.until:
                 recent[step.node] = step
+            is_total = step.evidence[0].kind is LogKind.BOOT and index.is_after_total_outage(step.evidence[0])
             for service in services.values():
                 service.lose(step)
+                if is_total:
+                    service.lose_all_nodes(step.evidence[0])
         elif step.resource in services:
             failure = recent.get(step.target)
             services[step.resource].add(step, failure if failure and step.at <= failure.until else None)

@@ -9,7 +9,7 @@ from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, Unknown
-from corotui.diagnosis.incidents.text import Sentence, line_location
+from corotui.diagnosis.incidents.text import Sentence, kept_cause_text, line_location
 from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent
 
@@ -34,7 +34,11 @@ def period_text(incident: Incident) -> str:
 
 def link_sentences(report: IncidentReport) -> list[Sentence]:
     """Describe the link failures that belong to no incident."""
-    return [Sentence(link_failures_text(failures), failures) for failures in report.link_failures]
+    sentences = []
+    for failures in report.link_failures:
+        cause = "" if failures.diagnosis is None else f" {kept_cause_text(failures.diagnosis)}"
+        sentences.append(Sentence(link_failures_text(failures) + cause, failures))
+    return sentences
 
 
 def quoted_lines(events: Iterable[LogEvent]) -> Iterator[tuple[str, str]]:

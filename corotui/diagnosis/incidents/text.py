@@ -246,11 +246,12 @@ def cause_text(incident: Incident) -> str:
         return _logged_cause_text(incident)
     if kept.is_trigger:
         request = _request_text(incident.trigger).strip()
-        return " ".join(filter(None, (_kept_cause_text(kept), request)))
-    return f"{_logged_cause_text(incident)} {_kept_cause_text(kept)}"
+        return " ".join(filter(None, (kept_cause_text(kept), request)))
+    return f"{_logged_cause_text(incident)} {kept_cause_text(kept)}"
 
 
-def _kept_cause_text(kept: KeptCause) -> str:
+def kept_cause_text(kept: KeptCause) -> str:
+    """Describe what the doctor found at the time, and the fix."""
     concluded = "found" if kept.is_certain else "suspected"
     sentences = [f"{kept.title}. The doctor {concluded} that at {format_clock(kept.at)}."]
     if kept.proof:
@@ -275,6 +276,10 @@ def _logged_cause_text(incident: Incident) -> str:
 
 
 def _shared_failure_text(incident: Incident) -> str:
+    trigger = incident.trigger
+    if incident.kind is IncidentKind.UNEXPECTED_REBOOT and trigger.kind is TriggerKind.SILENT and trigger.action:
+        others = format_list(sorted(set(incident.nodes) - {trigger.node}), most=4)
+        return others and f"So did {others} at about the same time, so they may share a power supply or a host."
     nodes = [event.target for event in shared_failures(incident)]
     if not nodes:
         return ""

@@ -152,7 +152,6 @@ class _Recorder:
         """Write states and events to the history in one transaction. Return False if another process is recording."""
         if self._history is None:
             self._history = RingHistory(self._directory, self._report_from_thread)
-        samples = [make_sample(change, self._expected, at) for at, change in changes if isinstance(change, Ring)]
         events = [change for _, change in changes if isinstance(change, RingEvent)]
         if self._lock is None:
             try:
@@ -164,6 +163,7 @@ class _Recorder:
             # This is the first write since acquiring the lock, so skip events that the previous writer stored.
             recorded = self._history.events(watched.ended - 3 * SAME_EVENT, watched.ended)
             events = unrecorded(events, recorded)
+        samples = [make_sample(change, self._expected, at) for at, change in changes if isinstance(change, Ring)]
         if samples and not self._is_compared:
             events = [*self._changes_before(samples[0], watched.began), *events]
         stability = self._ring.stability if self._ring is not None else None

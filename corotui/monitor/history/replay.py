@@ -6,6 +6,7 @@ watch, so the events are the same, and a change that several nodes log is report
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
@@ -73,7 +74,16 @@ def replay(
     ring = merge_views(tuple(views.values()), expected)
     tracker.update(ring, 0.0)
     events: list[RingEvent] = []
-    for group in _groups(_steps(_parsed(lines)[-_MAX_LINES:])):
+    steps = _steps(_parsed(lines)[-_MAX_LINES:])
+    ahead_of = {name: deque(step for step in steps if step.node == name) for name in journals}
+    for group in _groups(steps):
+        if _have_all_died(views, ahead_of):
+            # The members are not compared with those before, or the first node to start would seem to be cut off.
+            views = {name: _stopped(view) for name, view in views.items()}
+            tracker = ChangeTracker()
+            tracker.update(merge_views(tuple(views.values()), expected), 0.0)
+        for step in group:
+            ahead_of[step.node].popleft()
         phases = _phases(group)
         for phase in phases:
             for step in phase:
@@ -88,6 +98,16 @@ def replay(
     return tuple(
         replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(_without_lost_links(events))
     ), ring
+
+
+def _have_all_died(views: Mapping[str, NodeView], ahead_of: Mapping[str, Sequence[_Step]]) -> bool:
+    """True if the next step of every running node is a start, as after a power cut."""
+    running = [steps for name, steps in ahead_of.items() if name in views and views[name].running]
+    return len(running) > 1 and all(steps and _is_start(steps[0].events[0]) for steps in running)
+
+
+def _stopped(view: NodeView) -> NodeView:
+    return replace(view, running=False, members=(), quorate=False, ring_id="", rings_formed=0)
 
 
 def _parsed(lines: Iterable[LoggedLine]) -> list[LogEvent]:
@@ -198,7 +218,7 @@ def _after(view: NodeView, event: LogEvent, names: Mapping[int, str]) -> NodeVie
         case LogKind.TOKEN_LOST:
             return replace(view, token_losses=(view.token_losses or 0) + 1)
     if _is_exit(event):
-        return replace(view, running=False, members=(), quorate=False, ring_id="", rings_formed=0)
+        return _stopped(view)
     if _is_start(event):
         return replace(view, running=True, members=(), quorate=False, token_losses=0)
     return view

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from itertools import pairwise
+from math import inf
 from typing import Any, Final, Self, TypeVar
 
 from corotui.classes import dataclass
@@ -24,7 +25,7 @@ from corotui.cluster.finding import Severity
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
-from corotui.monitor.event_kinds import DEPARTURES, FROM_LOGS, RETURNS, EventFields, EventKind, EventSource
+from corotui.monitor.event_kinds import DEPARTURES, FROM_LOGS, RECOVERIES, RETURNS, EventFields, EventKind, EventSource
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
@@ -33,6 +34,7 @@ from corotui.monitor.history.past import TABLES as PAST_TABLES
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.resource_events import outages_in
 from corotui.monitor.stability.model import Period, RingPast, RingReading
 
 _T = TypeVar("_T")
@@ -252,6 +254,7 @@ _TABLES = {
     "stability": PAST_TABLES,
     "intervals": INTERVAL_TABLES,
 }
+_FROM_LOGS = "source = 'journal' AND kind LIKE 'resource-%'"
 _CLEANUP_INTERVAL = 60.0  # seconds between two rounds of thinning
 _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
 
@@ -294,9 +297,10 @@ class HistoryReader:
         for _, event in self._numbered_events(since, until):
             yield event
 
-    def _numbered_events(self, since: float, until: float) -> Iterator[tuple[int, RingEvent]]:
+    def _numbered_events(self, since: float, until: float, condition: str = "1") -> Iterator[tuple[int, RingEvent]]:
         # All columns, because a file that only earlier releases wrote has fewer.
-        rows = self._database.execute("SELECT * FROM event WHERE at >= ? AND at <= ? ORDER BY at, id", (since, until))
+        query = f"SELECT * FROM event WHERE at >= ? AND at <= ? AND {condition} ORDER BY at, id"  # noqa: S608 - constant
+        rows = self._database.execute(query, (since, until))
         columns = [column[0] for column in rows.description]
         for row in rows:
             values = dict(zip(columns, row, strict=True))
@@ -327,7 +331,13 @@ class HistoryReader:
     def past(self, since: float, until: float, step: float) -> RingPast:
         """Return what is stored about a period, with one reading for each `step` seconds."""
         watched = tuple(Period(period.began, period.ended) for period in self.watched(since, until))
-        return replace(self._past.read(since, until, step), watched=watched)
+        recoveries = (event for _, event in self._numbered_events(since, inf, _FROM_LOGS))
+        outages = outages_in(recoveries) if self._has_event_kinds() else ()
+        return replace(self._past.read(since, until, step), watched=watched, outages=outages)
+
+    def _has_event_kinds(self) -> bool:
+        query = "SELECT 1 FROM pragma_table_info('event') WHERE name = 'kind'"
+        return self._database.execute(query).fetchone() is not None
 
     def readings(self, period: Period) -> list[RingReading]:
         """Return every reading of a short period, with the nodes' loads."""
@@ -416,7 +426,7 @@ class RingHistory(HistoryReader):
             sources = {
                 number: event.source
                 for number, event in self._numbered_events(gap.began, until)
-                if event.kind not in (*FROM_LOGS, EventKind.RESOURCE_PROMOTED)  # the replay does not produce these
+                if event.kind not in (*FROM_LOGS, *RECOVERIES, EventKind.OPERATION)  # the replay does not produce these
             }
             if EventSource.JOURNAL in sources.values():
                 return False
@@ -429,7 +439,7 @@ class RingHistory(HistoryReader):
         """Replace the events since a time with the result of `revised`, atomically. Unchanged rows are kept."""
         with self._database as database:
             database.execute("BEGIN IMMEDIATE")
-            stored = dict(self._numbered_events(since, float("inf")))
+            stored = dict(self._numbered_events(since, inf))
             wanted = Counter(revised(list(stored.values())))
             for number, event in stored.items():
                 if wanted[event]:
@@ -491,7 +501,7 @@ class RingHistory(HistoryReader):
 
 def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
     """Return the events since `since`, oldest first; empty if the history is missing or unreadable."""
-    return _read_or(directory, lambda history: tuple(history.events(since, float("inf"))), ())
+    return _read_or(directory, lambda history: tuple(history.events(since, inf)), ())
 
 
 def stored_past(directory: Directory, since: float, until: float, step: float) -> RingPast:

@@ -5,14 +5,16 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping
+from operator import attrgetter
 
 from corotui.cluster.events import Purpose
 from corotui.monitor.model import Ring
-from corotui.monitor.stability.coverage import logs_to_journal, observed_runs
+from corotui.monitor.stability.coverage import logs_to_journal, observed_runs, restarts
 from corotui.monitor.stability.disturbances import find_disturbances
 from corotui.monitor.stability.flapping import flapping_links
 from corotui.monitor.stability.intervals import combined, logged_intervals
 from corotui.monitor.stability.lines import RingLines
+from corotui.monitor.stability.memberships import total_outages
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RECENT, RingPast, Stability, clipped, united
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
@@ -36,14 +38,17 @@ def logged_past(ring: Ring, logs: Mapping[str, NodeLog]) -> RingPast:
     """Return the intervals and the disturbances in the logs, and the periods that the logs cover. Pure."""
     lines = RingLines((event for log in logs.values() for event in log.events), ring_setup(ring))
     observed = {}
+    starts = {}
     of_nodes = []
     for view in ring.nodes:
         if view.name in logs and logs_to_journal(view, logs[view.name]):
             runs = observed_runs(lines, view, logs[view.name])
             observed[view.name] = united(run.period for run in runs)
+            starts[view.name] = restarts(lines, view, logs[view.name])
             of_nodes += [interval for run in runs for interval in logged_intervals(lines, view, run)]
     intervals = combined(of_nodes)
-    disturbances = find_disturbances(lines, intervals)
+    found = (*find_disturbances(lines, intervals), *total_outages(lines, starts))
+    disturbances = tuple(sorted(found, key=attrgetter("at")))
     return RingPast(disturbances, observed, timeout=lines.setup.timers.timeout, intervals=intervals)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace
+from math import inf
 from operator import attrgetter
 
 from corotui.classes import dataclass
@@ -72,6 +73,36 @@ def observed_runs(lines: RingLines, view: NodeView, log: NodeLog) -> list[Observ
         is_current = view.running and not _lacks_membership(view, log, own)
         runs.append(replace(last, until=log.until, is_current=True) if is_current else last)
     return runs
+
+
+@dataclass(frozen=True, slots=True)
+class Restart:
+    """A time in which corosync was down on a node, at least at its end."""
+
+    seen_at: float
+    """The last sign of the previous run."""
+    at: float
+    """When corosync started again. Infinite if it has not."""
+    is_after_failure: bool
+    """True if the previous run has not logged a stop."""
+
+
+def restarts(lines: RingLines, view: NodeView, log: NodeLog) -> list[Restart]:
+    """Return the node's restarts, oldest first. A calm run logs nothing, but its machine shows a reset."""
+    found = []
+    pending = Restart(log.since, inf, log.reset_after is not None and log.reset_after >= log.since)
+    has_stopped = False
+    for event in lines.find(None, log.since, node=log.node):
+        if event.kind is LogKind.COROSYNC_STARTED:
+            is_reset_later = pending.seen_at == log.since and event.at < (log.reset_after or -inf)
+            found.append(
+                replace(pending, at=event.at, is_after_failure=pending.is_after_failure and not is_reset_later)
+            )
+            has_stopped = False
+        if event.line.program == "corosync" and not has_stopped:
+            has_stopped = event.kind is LogKind.COROSYNC_STOPPING
+            pending = Restart(event.at, inf, not has_stopped)
+    return found if view.running else [*found, pending]
 
 
 def _until_last_line(began: float, events: Sequence[LogEvent]) -> ObservedRun:

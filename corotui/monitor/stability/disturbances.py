@@ -26,7 +26,8 @@ def find_disturbances(lines: RingLines, intervals: Sequence[Interval]) -> tuple[
     """Return the disturbances, oldest first."""
     losses = token_losses(lines)
     absences = list(_absences(lines, losses))
-    found = [*losses, *_late_tokens(lines, losses), *_pauses(lines), *_link_failures(lines, losses, absences)]
+    found = [*losses, *_late_tokens(lines, losses), *_pauses(lines)]
+    found += [failure for failure, _ in _link_failures(lines, losses, absences)]
     found += _bursts(lines)
     marked = [replace(item, is_planned=True) if _is_planned(lines, item) else item for item in found]
     causes = [item for item in (*marked, *absences) if item.kind in _COSTING_VOTES]
@@ -204,9 +205,14 @@ def _rejoins(lines: RingLines, membership: LogEvent, node: str) -> bool:
     return membership.node != node and node in map(lines.name, membership.joined)
 
 
+def link_failures(lines: RingLines, losses: Sequence[Disturbance]) -> list[tuple[Disturbance, list[LogEvent]]]:
+    """Return each failure of a link with its lines. The monitor and the incidents both use this."""
+    return list(_link_failures(lines, losses, list(_absences(lines, losses))))
+
+
 def _link_failures(
     lines: RingLines, losses: Sequence[Disturbance], absences: Sequence[Disturbance]
-) -> Iterator[Disturbance]:
+) -> Iterator[tuple[Disturbance, list[LogEvent]]]:
     """Yield the failures that are not the effect of a pause, a lost node or a stop."""
     failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
     failures = [event for event in failures if not _is_to_paused_node(lines, event)]
@@ -220,16 +226,14 @@ def _link_failures(
         is_known = at < down_until.get((failure.link, failure.nodes), -inf)
         if not is_known and (failure.cause is DisturbanceCause.NETWORK or not _is_during_loss(lines, at, losses)):
             down_until[failure.link, failure.nodes] = at + (seconds or 0.0)
-            yield failure
+            yield failure, group
 
 
 def _recovery(lines: RingLines, failure: LogEvent) -> float:
     """Return when the path came back. A node that has restarted since does not log that, but its peer does."""
-    path = lines.path(failure)
-    own = (
-        event.at for event in lines.find(LogKind.LINK_UP, failure.at, node=failure.node) if lines.path(event) == path
-    )
-    return next(own, None) or (inf if path in lines.setup.down else failure.at)
+    if (recovery := lines.recovery(failure)) is not None:
+        return recovery.at
+    return inf if lines.path(failure) in lines.setup.down else failure.at
 
 
 def _is_to_paused_node(lines: RingLines, failure: LogEvent) -> bool:
@@ -247,6 +251,10 @@ def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[D
         since = absence.at - 3 * timeout
         if absence.node in ends and since <= failure.at <= absence.at + (absence.seconds or inf) + _SLACK:
             return True
+    for end in set(ends) - {failure.node, ""}:
+        later = lines.find(None, failure.at, node=end)
+        if later and later[0].kind is LogKind.COROSYNC_STARTED:
+            return True  # it had died, and so has the witness before it could log the loss
     stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - _SLACK, failure.at + _SLACK)
     return any(stop.node in ends for stop in stops)
 

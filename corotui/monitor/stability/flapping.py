@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, FlappingLink
@@ -22,11 +22,17 @@ def flapping_links(disturbances: Iterable[Disturbance], now: float) -> tuple[Fla
         if item.kind is DisturbanceKind.LINK_FAILURE and not item.is_planned:
             by_link[item.link].append(item)
     found = []
-    for remaining in by_link.values():
-        while len(series := _largest_series(remaining)) >= MANY_FAILURES:
-            found.append(_flapping(series, now))
-            remaining[:] = [item for item in remaining if item not in series]
+    for failures in by_link.values():
+        found += [_flapping(series, now) for series in by_common_end(failures) if len(series) >= MANY_FAILURES]
     return tuple(sorted(found, key=lambda link: -link.count))
+
+
+def by_common_end(failures: Sequence[Disturbance]) -> Iterator[list[Disturbance]]:
+    """Divide the failures of one link into the series that have one explanation, the largest first."""
+    while series := _largest_series(failures):
+        yield series
+        explained = set(series)
+        failures = [item for item in failures if item not in explained]
 
 
 def _largest_series(failures: Sequence[Disturbance]) -> list[Disturbance]:

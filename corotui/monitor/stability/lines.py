@@ -73,6 +73,12 @@ class RingLines:
         position = bisect_right(events, event.at, key=_AT)
         return events[position] if position < len(events) else None
 
+    def recovery(self, failure: LogEvent) -> LogEvent | None:
+        """Return the line in which the same node logged that a failed path was up again."""
+        path = self.path(failure)
+        later = self.find(LogKind.LINK_UP, failure.at, node=failure.node)
+        return next((event for event in later if self.path(event) == path), None)
+
     def name(self, node_id: int) -> str:
         return self.setup.names.get(node_id, str(node_id))
 

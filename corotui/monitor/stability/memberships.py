@@ -1,11 +1,13 @@
-"""Finds the disturbances of the whole cluster: losses of quorum, and a ring that keeps re-forming. Pure."""
+"""Finds what affects the whole cluster: losses of quorum, total outages, and a ring that keeps re-forming. Pure."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from operator import attrgetter
 
+from corotui.monitor.stability.coverage import Restart
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.model import (
     Disturbance,
@@ -78,6 +80,24 @@ def _quorum_loss(lines: RingLines, period: Period, affected: Sequence[Interval])
     nodes = tuple(sorted({interval.nodes[0] for interval in affected}))
     is_majority = 2 * len(nodes) > len(lines.setup.names)
     return Disturbance(DisturbanceKind.QUORUM_LOST, period.since, seconds, () if is_majority else nodes)
+
+
+def total_outages(lines: RingLines, restarts: Mapping[str, Sequence[Restart]]) -> Iterator[Disturbance]:
+    """Yield each first start after a failure that no node was left to log. `restarts` has the nodes with a log.
+
+    A running node would have logged something about a starting one.
+    """
+    if 2 * len(restarts) <= len(lines.setup.names):
+        return
+    nodes = tuple(sorted(restarts)) if len(restarts) < len(lines.setup.names) else ()
+    for at in {restart.at for own in restarts.values() for restart in own} - {inf}:
+        awaited = []
+        for own in restarts.values():
+            position = bisect_left(own, at, key=attrgetter("at"))
+            if position < len(own) and own[position].seen_at < at:
+                awaited.append(own[position])
+        if len(awaited) == len(restarts) and any(restart.is_after_failure for restart in awaited):
+            yield Disturbance(DisturbanceKind.ALL_DOWN, at, nodes=nodes)
 
 
 def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:

@@ -45,6 +45,7 @@ def merged_past(stored: RingPast, fresh: RingPast) -> RingPast:
         stored.watched,
         fresh.timeout or stored.timeout,
         merged_intervals(stored.intervals, fresh.intervals),
+        tuple(dict.fromkeys((*stored.outages, *fresh.outages))),
     )
 
 
@@ -132,7 +133,7 @@ def _is_refuted(item: Disturbance, fresh: RingPast, observed: Sequence[Period]) 
 
 def is_open(item: Disturbance) -> bool:
     """True if no end is known."""
-    return item.seconds is None and item.kind is not DisturbanceKind.TOKEN_LOST
+    return item.seconds is None and item.kind not in (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ALL_DOWN)
 
 
 def _closed(item: Disturbance, observed: Sequence[Period]) -> Disturbance:

@@ -31,6 +31,11 @@ class DisturbanceKind(StrEnum):
     """No node is known to have had quorum."""
     REFORMING = "reforming"
     """Memberships followed each other without a token loss."""
+    ALL_DOWN = "all-down"
+    """corosync started again after it had been down on all nodes, as after a power cut. No log shows since when."""
+
+
+_SEVERE = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.QUORUM_LOST, DisturbanceKind.REFORMING, DisturbanceKind.ALL_DOWN)
 
 
 class DisturbanceCause(StrEnum):
@@ -201,6 +206,15 @@ class ServiceTransition:
 
 
 @dataclass(frozen=True, slots=True)
+class ResourceOutage:
+    """A time in which, according to the logs, no node ran a resource or its primary. It may have begun earlier."""
+
+    resource: str
+    since: float
+    until: float
+
+
+@dataclass(frozen=True, slots=True)
 class RingPast:
     """What is known about a period. All sequences are in the order of time."""
 
@@ -214,6 +228,7 @@ class RingPast:
     timeout: float | None = None
     """The last known token timeout, in seconds."""
     intervals: tuple[Interval, ...] = ()
+    outages: tuple[ResourceOutage, ...] = ()
 
     @property
     def ring_observed(self) -> tuple[Period, ...]:
@@ -270,8 +285,7 @@ class Stability:
     @property
     def is_unstable(self) -> bool:
         """True if the hour had an unplanned loss of the token or of quorum, or something that kept failing."""
-        severe = self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.QUORUM_LOST, DisturbanceKind.REFORMING)
-        return bool(severe or self.flapping)
+        return bool(self.unplanned(*_SEVERE) or self.flapping)
 
     @property
     def waits(self) -> list[Disturbance]:

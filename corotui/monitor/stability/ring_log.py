@@ -32,11 +32,13 @@ _FIRST_MEMBERSHIP = 60.0  # seconds within which a starting corosync has formed 
 _COPY = 0.1  # seconds within which the journal gets a message twice, from syslog and from stderr
 
 _PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui")))
+_SHUT_DOWN = "Journal stopped"  # journald's last line
 _SUPPRESSED = "a596d6fe7bfa4994828e72309e95d61e"  # the ID of "Suppressed N messages" in systemd's catalog
 
 # The newest entries come first, so an output that ends early is still complete for a shorter period. Single
 # retransmissions are normal, so only the fifth within 10 s is printed. The node's clock may differ, so it gets an age.
-# If the period has no membership, an older one shows that corosync's lines reach the journal.
+# If the period has no membership, an older one shows that corosync's lines reach the journal. After a start
+# of corosync, the last line of the previous boot shows whether the machine was reset.
 RING_LOG_FUNCTION = rf"""
 ring_log() (
     export TZ=UTC
@@ -56,14 +58,24 @@ ring_log() (
         / systemd-journal[^ ]*: Suppressed .*corosync/ {{ print; next }}
         /Retransmit List/ && ++burst[$1 ~ /^[0-9]/ ? substr($1, 1, 9) : $2 substr($3, 1, 7)] != 5 {{ next }}
         /new membership/ {{ formed = 1 }}
+        /Cluster Engine.* start/ {{ started = 1 }}
         {{ for (i = 1; i <= count; i++) if (index($0, phrase[i])) {{ print; kept++; break }} }}
         kept >= 2000 {{ failed = 1; exit }}
-        END {{ print (failed || NR >= most ? "cut " last : "complete"); exit formed || failed }}' && {{
+        END {{
+            print (failed || NR >= most ? "cut " last : "complete")
+            exit formed && started ? 2 : formed || failed
+        }}'
+    case $? in
+    2)
+        printf 'ended '
+        limit 1 journalctl -q --no-pager -o "$form" -b -1 -n 1 2>/dev/null | head -n 1
+        echo ;;
+    0)
         printf 'older '
         {{ limit 1 journalctl -q --no-pager -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 || echo failed; }} \
             2>/dev/null | grep -m 1 -e 'new membership' -e '^failed$' || date -r /run/corosync.pid +%s 2>/dev/null
-        echo
-    }}
+        echo ;;
+    esac
     read -r up _ <"$PROC/uptime"
     echo "clock $(date +%s.%N) $up"
 )
@@ -89,6 +101,8 @@ class NodeLog:
     """The ID of the last membership before the period. It is read only if the period has none."""
     is_silent: bool = False
     """True if the journal has no membership at all, although it reaches back to the start of corosync."""
+    reset_after: float | None = None
+    """The time of the last line of the previous boot, if that boot ended without a shutdown."""
 
     def continued(self, newer: NodeLog, oldest: float) -> NodeLog:
         """Return both logs as one, back to `oldest`. A journal in memory has lost its lines after a reboot."""
@@ -96,7 +110,8 @@ class NodeLog:
         earlier = [event for event in self.events if event.at >= oldest and event.line.at < first]
         since = min(self.since, newer.since) if newer.since <= self.until or newer.has_booted(self) else newer.since
         suppressed = tuple(at for at in dict.fromkeys((*self.suppressed, *newer.suppressed)) if at >= oldest)
-        return replace(newer, since=max(since, oldest), events=(*earlier, *newer.events), suppressed=suppressed)
+        log = replace(newer, since=max(since, oldest), events=(*earlier, *newer.events), suppressed=suppressed)
+        return replace(log, reset_after=newer.reset_after or self.reset_after)
 
     def has_booted(self, earlier: NodeLog) -> bool:
         return self.booted_at is not None and self.booted_at > earlier.until
@@ -130,6 +145,8 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
     events = tuple(replace(event, clock_offset=ahead) for event in _distinct_events(lines))
     older = _distinct_events(parse_journal(node, marked.get("older", ""), ahead=0.0))
     started_at = parse_int(marked.get("older"))
+    ended_with = parse_journal(node, marked.get("ended", ""), ahead=ahead)
+    was_reset = bool(ended_with) and ended_with[0].text != _SHUT_DOWN
     return NodeLog(
         node,
         since - ahead,
@@ -140,6 +157,7 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
         suppressed=tuple(line.at - ahead for line in lines if line.program.startswith("systemd-journal")),
         older_ring=older[0].ring if older else "",
         is_silent=started_at is not None and first[0].at < started_at < now - _FIRST_MEMBERSHIP,
+        reset_after=ended_with[0].at if was_reset else None,
     )
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_list
-from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wording
+from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.flapping import common_ends
 from corotui.monitor.stability.model import (
@@ -50,6 +50,8 @@ def describe_instability(stability: Stability) -> str:
     for link in stability.flapping:
         if link.is_ongoing:  # it takes the place of "paths down"
             return f"{describe_links(link)} keeps failing"
+    for item in stability.unplanned(DisturbanceKind.ALL_DOWN):
+        return f"{_all_or(item.nodes)} were down in the last hour"
     if any(not item.nodes for item in stability.unplanned(DisturbanceKind.QUORUM_LOST)):
         return "quorum was lost in the last hour"
     if stability.losses:
@@ -64,6 +66,8 @@ def describe_instability(stability: Stability) -> str:
 def describe_counts(stability: Stability) -> str:
     """Return a sentence that counts the unplanned disturbances, and says for how much of the hour they are known."""
     counts = []
+    if found := stability.unplanned(DisturbanceKind.ALL_DOWN):
+        counts.append(f"{format_count(len(found), 'outage')} of {_all_or(found[-1].nodes)}")
     if found := stability.unplanned(DisturbanceKind.QUORUM_LOST):
         counts.append(_count_quorum_losses(found))
     if stability.losses:
@@ -84,6 +88,10 @@ def describe_counts(stability: Stability) -> str:
         return "The last hour is unknown, because no journal has the complete log of a running corosync."
     period = "Last hour" if seconds >= _WHOLE_HOUR else f"Last hour, {format_age(seconds)} observed"
     return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}."
+
+
+def _all_or(nodes: Sequence[str]) -> str:
+    return format_list(nodes, most=3) or "all nodes"
 
 
 def _count_quorum_losses(losses: Sequence[Disturbance]) -> str:
@@ -143,11 +151,15 @@ def describe_cause(item: Disturbance) -> str:
 
 
 def describe_links(item: Disturbance | FlappingLink) -> str:
+    return describe_link(item.link, item.nodes)
+
+
+def describe_link(link: int | None, ends: Sequence[str]) -> str:
     """Return a phrase such as "link 0 to node3"."""
-    links = "all links" if item.link is None else f"link {item.link}"
-    if not item.nodes:
+    links = "all links" if link is None else f"link {link}"
+    if not ends:
         return links
-    return f"{links} {'to' if len(item.nodes) == 1 else 'between'} {format_list(item.nodes, most=3)}"
+    return f"{links} {'to' if len(ends) == 1 else 'between'} {format_list(ends, most=3)}"
 
 
 def describe_disturbance(item: Disturbance) -> Wording:
@@ -177,6 +189,9 @@ def describe_disturbance(item: Disturbance) -> Wording:
         case DisturbanceKind.QUORUM_LOST:
             text = f"{format_list(item.nodes, most=3) or 'the cluster'} lost quorum"
             details.append(f"without quorum for {lasted}" if lasted else "no end is logged")
+        case DisturbanceKind.ALL_DOWN:
+            text = f"{_all_or(item.nodes)} had been down"
+            details.append("a power cut or a crash; corosync started again at this time")
         case DisturbanceKind.REFORMING:
             text = f"the membership kept changing for {lasted}"
     return Wording(text, ", ".join(details))
@@ -188,7 +203,7 @@ def _describe_absence(seconds: float) -> str:
 
 def describe_missed(stability: Stability, period: Period) -> list[str]:
     """Return a sentence for each loss of the token, of a member or of quorum while monitoring was suspended."""
-    kinds = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE, DisturbanceKind.QUORUM_LOST)
+    kinds = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE, DisturbanceKind.QUORUM_LOST, DisturbanceKind.ALL_DOWN)
     sentences = []
     for item in stability.past.disturbances:
         if item.kind in kinds and period.since <= item.at <= period.until:
@@ -198,9 +213,15 @@ def describe_missed(stability: Stability, period: Period) -> list[str]:
 
 
 def loss_events(disturbances: Sequence[Disturbance]) -> list[RingEvent]:
-    """Return an event for each token loss."""
+    """Return an event for each token loss, and for each outage of all nodes, which monitoring cannot see."""
     events = []
     for item in disturbances:
+        if item.kind is DisturbanceKind.ALL_DOWN:
+            fields = EventFields(nodes=item.nodes, cause=EventCause.NO_SHUTDOWN)
+            wording = describe_disturbance(item)
+            events.append(
+                RingEvent(item.at, EventKind.QUORUM_LOST, Severity.ERROR, None, fields, EventSource.JOURNAL, wording)
+            )
         if item.kind is DisturbanceKind.TOKEN_LOST:
             severity = Severity.INFO if item.is_planned else Severity.WARNING
             fields = EventFields(nodes=item.nodes, link=item.link, seconds=item.seconds)

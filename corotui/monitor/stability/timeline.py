@@ -118,7 +118,7 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
     waits: list[float | None] = [None] * axis.cells
     for item in past.disturbances:
         cells = _cells(item, axis, now)
-        lanes = [by_node[node] for node in _blamed_nodes(item) if node in by_node]
+        lanes = [by_node[node] for node in _blamed_nodes(item, nodes) if node in by_node]
         if item.link in by_link and item.link is not None:
             lanes.append(by_link[item.link])
         if item.kind in (*_WAITS, *_OF_RING):
@@ -203,10 +203,12 @@ def _cells(item: Disturbance, axis: Axis, now: float) -> range:
     return axis.between(item.at, now if item.seconds is None else item.at + item.seconds)
 
 
-def _blamed_nodes(item: Disturbance) -> tuple[str, ...]:
+def _blamed_nodes(item: Disturbance, nodes: Sequence[str]) -> Sequence[str]:
     """If one link is known to have failed, its own lane shows that."""
     if item.kind is DisturbanceKind.QUORUM_LOST:
         return ()  # its intervals are drawn
+    if item.kind is DisturbanceKind.ALL_DOWN:
+        return item.nodes or nodes
     return item.nodes if item.link is None or item.kind is DisturbanceKind.TOKEN_LOST else ()
 
 
@@ -215,22 +217,29 @@ def _mark(item: Disturbance) -> Mark:
         return Mark.PLANNED
     if item.kind is DisturbanceKind.TOKEN_LOST:
         return Mark.TOKEN_LOST
-    if item.kind is DisturbanceKind.ABSENCE or (item.kind is DisturbanceKind.LINK_FAILURE and item.link is not None):
+    if item.kind in (DisturbanceKind.ABSENCE, DisturbanceKind.ALL_DOWN):
+        return Mark.DOWN
+    if item.kind is DisturbanceKind.LINK_FAILURE and item.link is not None:
         return Mark.DOWN
     return Mark.DISTURBED
 
 
-def _service_lanes(past: RingPast, axis: Axis, now: float) -> Iterator[Lane]:
-    """Only monitoring sees the state of a service."""
+def _service_lanes(past: RingPast, axis: Axis, now: float) -> list[Lane]:
+    """Only monitoring sees that a service is up. The logs add the outages of its resources."""
     sampled = (Period(reading.at, reading.at + 2 * READING_INTERVAL) for reading in past.readings)
     watched = united((*past.watched, *sampled))
     observed = _observed(watched, axis, now)
     by_service: dict[str, list[ServiceTransition]] = defaultdict(list)
     for change in past.services:
         by_service[change.service].append(change)
+    lanes = {}
     for name, changes in by_service.items():
         if changes[-1].state or changes[-1].at >= axis.since:
-            yield Lane(LaneKind.SERVICE, name, _service_marks(changes, watched, observed, axis, now))
+            lanes[name] = list(_service_marks(changes, watched, observed, axis, now))
+    for outage in past.outages:
+        if cells := axis.between(outage.since, outage.until):
+            _raise(lanes.setdefault(outage.resource, [Mark.UNOBSERVED] * axis.cells), cells, Mark.DOWN)
+    return [Lane(LaneKind.SERVICE, name, tuple(marks)) for name, marks in lanes.items()]
 
 
 def _service_marks(

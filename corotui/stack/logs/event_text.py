@@ -32,6 +32,7 @@ _TEMPLATES: Mapping[Kind, str] = {
     Kind.BACKUP_STARTED: "backup job started",
     Kind.NIC_DOWN: "{device} lost its carrier",
     Kind.NIC_UP: "{device} regained its carrier",
+    Kind.LINES_DROPPED: "journald dropped earlier lines of {unit}",
     Kind.NIC_HANG: "{device} hung",
     Kind.OUT_OF_MEMORY: "out of memory: kernel killed {unit}",
     Kind.SEGFAULT: "{unit} crashed with a segmentation fault",

@@ -29,6 +29,7 @@ class LogKind(StrEnum):
     UNIT_STOPPING = "unit-stopping"  # unit
     UNIT_DIED = "unit-died"  # unit, detail
     BACKUP_STARTED = "backup-started"  # detail
+    LINES_DROPPED = "lines-dropped"  # unit
     NIC_DOWN = "nic-down"  # device
     NIC_UP = "nic-up"  # device
     NIC_HANG = "nic-hang"  # device

@@ -90,7 +90,10 @@ _LOGIND = (
     _Row(Kind.POWER_KEY, "Power key pressed"),
 )
 
-_JOURNALD = (_Row(Kind.JOURNAL_UNCLEAN, "uncleanly shut down"),)
+_JOURNALD = (
+    _Row(Kind.JOURNAL_UNCLEAN, "uncleanly shut down"),
+    _Row(Kind.LINES_DROPPED, "Suppressed ", r"^Suppressed \d+ messages from \S*?(?P<unit>corosync|pacemaker)\.service"),
+)
 
 _TIME_SERVICE = (_Row(Kind.CLOCK_STEP, "clock was stepped"),)
 

@@ -176,3 +176,5 @@ class LogSet:
     """Gaps that belong to no single node."""
     changes: tuple[LogEvent, ...] = ()
     """Events from records that say nothing about the period that the logs cover, such as the times of files."""
+    clocks_ahead: Mapping[str, float] = field(default_factory=dict)
+    """The seconds by which each node's clock was ahead of this machine's when its logs were read."""

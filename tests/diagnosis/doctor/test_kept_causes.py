@@ -7,10 +7,13 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import CHANGED, Evidence, Finding, Severity
-from corotui.diagnosis.doctor.kept_causes import kept_cause, note_text, with_kept_causes
+from corotui.diagnosis.doctor.kept_causes import kept_cause, with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.cluster_events import logged_events
+from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.diagnosis.incidents.model import Incident, PreventionKind, UnknownKind
 from corotui.diagnosis.incidents.text import cause_text, short_cause
+from corotui.monitor.event_kinds import EventKind
 from corotui.workflow.unasked_diagnosis import diagnosed_event
 from tests.support.fencing_logs import FAILED_RESOURCE, ISOLATED, PLANNED_STOP, RETURNED
 from tests.support.incident_logs import START, log_set, shifted
@@ -50,12 +53,26 @@ def test_diagnosed_rule_replaces_the_guess_and_the_advice_for_a_second_link() ->
 
 
 def test_note_of_a_fix_gives_a_colleague_the_cause_and_what_ended_it() -> None:
-    text = note_text(kept_cause(FIREWALL, 0.0), "open UDP 5405")
+    text = note_text(kept_cause(FIREWALL, 0.0, "open UDP 5405"))
     note = f"142 abc corotui corotui fix: host-firewall, user alice, took 4 s. {text}"
     (incident,) = incidents(f"{CUT_OFF}{REJOINED}{note}")
     kept = incident.diagnosis
     assert (kept.code, kept.nodes, kept.proof) == ("host-firewall", ("b",), RULE)
     assert (kept.fix, kept.fixed_by, kept.fixed_at) == ("open UDP 5405", "alice", START + 138)
+    (event,) = logged_events(log_set(CUT_OFF, REJOINED, note), START).events
+    assert (event.kind, event.fields.code, event.fields.operator) == (EventKind.OPERATION, "host-firewall", "alice")
+
+
+@pytest.mark.parametrize(("link", "at", "code"), [(1, 106, "host-firewall"), (0, 106, None), (1, 300, None)])
+def test_failed_link_gets_the_rule_that_was_found_on_it_at_the_time(link: int, at: float, code: str | None) -> None:
+    lines = """
+        102 ac corosync [KNET  ] link: host: 2 link: 1 is down
+        132 ac corosync [KNET  ] rx: host: 2 link: 1 is up
+    """
+    event = diagnosed_event(replace(FIREWALL, severity=Severity.WARNING, links=(link,)), "")
+    (failures,) = with_kept_causes(analyse(log_set(lines)), [replace(event, at=START + at)]).link_failures
+    assert (failures.ends, failures.count) == (("b",), 1)
+    assert (failures.diagnosis and failures.diagnosis.code) == code
 
 
 def test_change_that_is_only_listed_beside_a_finding_is_not_its_evidence() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,8 +14,10 @@ from corotui.monitor.event_kinds import EventCause, EventFields, EventKind
 from corotui.monitor.history.store import RingHistory
 from corotui.monitor.hooks import Hook
 from corotui.monitor.model import RingEvent
+from corotui.monitor.stability.model import ResourceOutage
+from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
 from tests.support.fencing_logs import CRASHED, FAILED_RESOURCE, LOST_FIRST, NOT_FENCED, PLANNED_STOP
-from tests.support.incident_logs import START, log_set
+from tests.support.incident_logs import START, log_set, only_incident
 
 
 def departure(kind: EventKind, cause: EventCause | None = None, second: float = 108.5) -> RingEvent:
@@ -73,3 +76,30 @@ def test_merging_into_the_history_twice_stores_each_event_once(tmp_path: Path) -
         history.revise(START, found.merged)
         kinds = [event.kind.value for event in history.events(START, START + 200)]
     assert kinds == ["node-fenced", "node-lost", "resource-promoted", "node-rebooted"]
+
+
+RESTART = """
+    100 b controld Result of monitor operation for web on b: not running
+    100.1 a schedulerd Actions: Recover web ( b )
+    101 b controld Result of stop operation for web on b: ok
+    101.1 b controld Requesting local execution of start operation for web on b
+    104 b controld Result of start operation for web on b: ok
+"""
+
+
+def test_outage_that_monitoring_has_seen_gets_the_length_that_why_states() -> None:
+    (downtime,) = only_incident(RESTART).downtimes
+    seen = RingEvent(START + 103, EventKind.RESOURCE_MOVED, Severity.INFO, "b", EventFields(resource="web", seconds=2))
+    other = replace(seen, fields=EventFields(resource="db", seconds=1))
+    merged = logged_events(log_set(RESTART), START).merged([seen, other])
+    assert [event.fields.seconds for event in merged] == [pytest.approx(downtime.at_least), 1]
+
+
+def test_outage_that_monitoring_has_missed_is_stored_and_drawn(tmp_path: Path) -> None:
+    with RingHistory(Directory(tmp_path)) as history:
+        for _ in range(2):
+            history.revise(START, logged_events(log_set(RESTART), START).merged)
+        past = history.past(START, START + 200, 10)
+    assert past.outages == (ResourceOutage("web", START + 100, START + 104),)
+    (lane,) = make_timeline(past, (), (), Axis(START, 50, 4), START + 200).lanes
+    assert lane.marks == (Mark.UNOBSERVED, Mark.UNOBSERVED, Mark.DOWN, Mark.UNOBSERVED)

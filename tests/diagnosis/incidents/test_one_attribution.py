@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.model import IncidentKind
+from corotui.diagnosis.incidents.live import seconds_ahead
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
+from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past
 from tests.support.stability import series
 
@@ -27,3 +32,40 @@ def test_primary_that_died_while_it_was_alone_is_down_since_its_last_line() -> N
     (downtime,) = (item for item in incident.downtimes if item.resource == "st")
     assert downtime.at_least <= 118 <= downtime.at_most < 125
     assert incident.trigger.user == "root@vm"
+
+
+PAUSED_B = """
+    4 ac corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    8 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2
+    30 b corosync [MAIN  ] Corosync main process was not scheduled for 30000.0 ms
+    30 b corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    32 ac corosync [TOTEM ] A new membership (1.12) was formed. Members joined: 2
+    32 b corosync [TOTEM ] A new membership (1.12) was formed. Members joined: 1 3 left: 1 3
+"""
+
+
+def test_long_pause_is_one_incident_although_the_node_notices_it_late() -> None:
+    assert only_incident(PAUSED_B).nodes == ("b",)
+
+
+def test_crash_of_another_node_just_after_a_recovery_is_an_incident_with_its_own_cause() -> None:
+    crash = """
+    39 c systemd corosync.service: Main process exited, code=killed, status=9/KILL
+    50 ab corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    54 ab corosync [TOTEM ] A new membership (1.16) was formed. Members left: 3
+    """
+    triggers = [incident.trigger for incident in analyse(log_set(PAUSED_B, crash)).incidents]
+    assert [(item.kind, item.node) for item in triggers] == [(TriggerKind.PAUSE, "b"), (TriggerKind.DAEMON_DIED, "c")]
+
+
+@pytest.mark.parametrize("wrong", ["a", "b"])
+def test_of_two_clocks_the_one_that_agrees_with_this_machine_dates_the_incident(wrong: str) -> None:
+    lines = """
+    -100 ab corosync [TOTEM ] A new membership (1.a0) was formed. Members joined: 1 2
+    4 ab corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    5 ab corosync [TOTEM ] A new membership (1.a4) was formed. Members
+    """
+    logs = replace(log_set(lines, nodes="ab", skew={wrong: 40}), clocks_ahead={"a": 0.0, "b": 0.0, wrong: 40.0})
+    (incident,) = analyse(logs).incidents
+    assert incident.end == START + 5
+    assert seconds_ahead(logs) == 0

@@ -176,3 +176,34 @@ def test_stopped_leftover_does_not_date_a_later_outage() -> None:
         """
     )
     assert (last.start - START, last.end - START) == (90, 111)
+
+
+@pytest.mark.parametrize("report", ["", "20 c systemd-journald Suppressed 29 messages from pacemaker.service"])
+def test_outage_does_not_last_through_lines_that_journald_has_dropped(report: str) -> None:
+    stop = "\n".join(MOVE.replace(" a ", " c ").splitlines()[:4])
+    restart = """
+    30 abc corosync [TOTEM ] A new membership (1.12) was formed. Members
+    56 b controld Requesting local execution of start operation for vip on b
+    57 b controld Result of start operation for vip on b: ok
+    """
+    (downtime,) = outages(stop, restart, report, LOGS_CONTINUE)
+    assert downtime.at_least == pytest.approx(0 if report else 56)
+
+
+def test_outage_is_not_ongoing_if_a_log_has_reached_its_rate_limit() -> None:
+    limited = "-50 c systemd-journald Suppressed 9 messages from /system.slice/pacemaker.service"
+    stop = "\n".join(MOVE.splitlines()[:4])
+    change = "2 abc corosync [TOTEM ] A new membership (1.12) was formed. Members"
+    endings = [outages(stop, change, lines, LOGS_CONTINUE)[0].ending for lines in ("", limited)]
+    assert endings == [DowntimeEnding.ONGOING, DowntimeEnding.UNKNOWN]
+
+
+@pytest.mark.parametrize(("rebooted", "seconds"), [("abc", [30]), ("ab", [])])
+def test_service_is_down_after_a_power_cut_of_all_nodes_wherever_it_ran(rebooted: str, seconds: list[int]) -> None:
+    lines = f"""
+    0 abc corosync [TOTEM ] A new membership (1.12) was formed. Members
+    100 {rebooted} kernel Linux version 6.1.0
+    129 a controld Requesting local execution of start operation for vip on a
+    130 a controld Result of start operation for vip on a: ok
+    """
+    assert [downtime.at_least for downtime in outages(lines, LOGS_CONTINUE)] == pytest.approx(seconds)

@@ -6,6 +6,8 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from corotui import practice as practice_clusters
@@ -49,26 +51,35 @@ _REPLACE_RESOURCES = """
 crm_attribute --name no-quorum-policy --update ignore
 cibadmin --replace --scope resources --xml-pipe; crm_resource --wait; crm_resource --cleanup; crm_resource --wait
 """
+ERASE_JOURNAL = "journalctl --quiet --rotate; rm -f /var/log/journal/*/*@*.journal*"
 # The doctor would otherwise report the restarts of the set-up.
-_FORGET = "journalctl --quiet --rotate; rm -f /var/log/journal/*/*@*.journal*; corosync-cmapctl -C all"
+_FORGET = f"{ERASE_JOURNAL}; corosync-cmapctl -C all"
 
 
-def record_case(scenario: Scenario, released: Path) -> RecordedCase:
-    """`released` is a folder with the package of 0.4.0."""
+@contextmanager
+def staged_cluster(scenario: Scenario) -> Iterator[tuple[PracticeCluster, str]]:
+    """Yield the cluster with its oddities, and the address of its web service, if there is one."""
     has_pacemaker = scenario.stack is not Stack.PLAIN
     shape = Shape(scenario.size, scenario.links, True, qnetd=scenario.has_device, pacemaker=has_pacemaker)
     name = f"t{os.getpid()}-case"
     try:
-        return _record_on(practice_clusters.up(name, shape), scenario, released)
+        practice = practice_clusters.up(name, shape)
+        address = _build(practice, scenario)
+        for oddity, node in scenario.oddities:
+            peer = next(other for other in reversed(scenario.names) if other != node)
+            inside(practice, node, f"PEER={peer}\n{ODDITIES[oddity].script}")
+        yield practice, address
     finally:
         practice_clusters.down(name)
 
 
-def _record_on(practice: PracticeCluster, scenario: Scenario, released: Path) -> RecordedCase:
-    address = _build(practice, scenario)
-    for name, node in scenario.oddities:
-        peer = next(other for other in reversed(scenario.names) if other != node)
-        inside(practice, node, f"PEER={peer}\n{ODDITIES[name].script}")
+def record_case(scenario: Scenario, released: Path) -> RecordedCase:
+    """`released` is a folder with the package of 0.4.0."""
+    with staged_cluster(scenario) as (practice, address):
+        return _record_on(practice, address, scenario, released)
+
+
+def _record_on(practice: PracticeCluster, address: str, scenario: Scenario, released: Path) -> RecordedCase:
     healthy = settled(practice, address, calm=2.0)
     assert healthy.is_ring_complete, healthy
     assert healthy.is_served is not False, healthy

@@ -1,0 +1,27 @@
+"""The line in which a fix notes its cause on the nodes. Released notes must stay readable, so never reword it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from corotui.diagnosis.incidents.model import KeptCause
+from corotui.patterns import regex
+from corotui.stack.logs.model import LogEvent
+
+_NOTE = regex(r"(Certain|Likely) cause on ([^:]{1,200}): (.+?) \| Evidence: (.*?) ?\| Fix: (.+)")
+
+
+def note_text(cause: KeptCause) -> str:
+    certainty = "Certain" if cause.is_certain else "Likely"
+    nodes = " ".join(cause.nodes[:4]) or "-"
+    return f"{certainty} cause on {nodes}: {cause.title} | Evidence: {cause.proof} | Fix: {cause.fix}"
+
+
+def noted_causes(notes: Iterable[LogEvent]) -> Iterator[KeptCause]:
+    """Yield the cause in each note. Every node has its own copy."""
+    for note in notes:
+        if match := _NOTE.fullmatch(note.detail):
+            certainty, nodes, title, proof, fix = match.groups()
+            names = tuple(name for name in nodes.split() if name != "-")
+            began = note.at - (note.seconds or 0.0)
+            yield KeptCause(note.action, title, names, began, certainty == "Certain", proof, fix, note.user, began)
