@@ -115,6 +115,8 @@ class ActivityLog:
     """Converts workflow events into log entries, and keeps only the most recent entries."""
 
     def __init__(self) -> None:
+        self.version = 0
+        """Rises with every change of the entries."""
         self.entries: list[LogEntry] = []
         self._running: dict[tuple[str, int], LogEntry] = {}
         self._steps: dict[str | None, str] = {}  # the running step of each node; None is the whole cluster
@@ -124,6 +126,7 @@ class ActivityLog:
 
         This method must be fast, because it is called for every line that a build prints.
         """
+        self.version += 1
         if isinstance(event, StepChanged):
             is_active = event.state in (ProgressState.RUNNING, ProgressState.WAITING)
             self._steps[event.node] = event.step if is_active else ""
@@ -145,6 +148,10 @@ class ActivityLog:
                 text = f"{step} failed: {detail}" if detail else f"{step} failed"
                 self.append(LogEntry("bad", at, text, (node,) if node else ()))
 
+    @property
+    def has_running(self) -> bool:
+        return bool(self._running)
+
     def commands(self, *, with_output: bool = True) -> list[LogEntry]:
         """Return the commands, plus the latest output line while a command is running. Messages are left out."""
         kept = [entry for entry in self.entries if entry.kind == "command"]
@@ -154,6 +161,7 @@ class ActivityLog:
 
     def append(self, entry: LogEntry) -> None:
         """Add an entry, and drop the oldest entries if the log is full."""
+        self.version += 1
         self.entries.append(entry)
         if len(self.entries) <= CAPACITY:
             return
@@ -278,6 +286,7 @@ class LogPane(RowList):
     _size_level = 0
     shows_failure = False
     """True if the last command failed."""
+    _shown: object = None
 
     @property
     def is_enlarged(self) -> bool:
@@ -308,6 +317,12 @@ class LogPane(RowList):
         if self.display:
             context = self.style_context.render_context(self.content_width - (not self.is_enlarged))
             context = replace(context, shows_commands=self.is_enlarged or self.has_focus)
+            # Lazy rows are never equal, so each new list would be drawn again. Only a running command shows an age.
+            now = context.now if activity_log.has_running else 0.0
+            shown = (activity_log.version, replace(context, now=now), node_count, with_output)
+            if shown == self._shown:
+                return
+            self._shown = shown
             entries = activity_log.entries if context.shows_commands else activity_log.commands(with_output=with_output)
             last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
             self.shows_failure = last is not None and bool(last.failures)

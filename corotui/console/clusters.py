@@ -217,6 +217,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     def on_resize(self) -> None:
         self.call_after_refresh(self.request_frame)
 
+    def update_ages(self) -> None:
+        self.request_frame()
+
     def request_frame(self) -> None:
         """Redraw the cluster list with the latest status of each cluster."""
         if self.is_attached:

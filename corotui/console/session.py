@@ -300,6 +300,11 @@ class Session:
         self.activity_log.add_event(event)
         self.request_frame()
 
+    def update_ages(self) -> None:
+        """Monitoring already causes a frame every second."""
+        if self.state.ring is None or self.state.busy or asyncio.get_running_loop().time() - self._last_frame > 1:
+            self.request_frame()
+
     def request_frame(self) -> None:
         """Schedule a screen update.
 

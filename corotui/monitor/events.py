@@ -295,7 +295,8 @@ class ChangeTracker:
         elif events:  # a lost member is back
             self._lost_at = None
         events += self._nodes.update(views, members, ring_id, at, timers)
-        events += self._links.update(views, members, at, timers)
+        failing = [link.link for link in ring.stability.flapping if link.is_ongoing] if ring.stability else []
+        events += self._links.update(views, members, at, timers, failing)
         if events:
             self._explained_at = at
             self._changed_at = at

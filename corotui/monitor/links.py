@@ -211,9 +211,17 @@ class LinkTracker:
     """The time at which the next link in `_down` must be reported."""
 
     def update(
-        self, views: tuple[NodeView, ...], members: Collection[str], at: float, timers: RingTimers
+        self,
+        views: tuple[NodeView, ...],
+        members: Collection[str],
+        at: float,
+        timers: RingTimers,
+        failing: Collection[int | None] = (),
     ) -> list[RingEvent]:
-        """Return events for links between members that went down, came up or are flapping."""
+        """Return events for links between members that went down, came up or are flapping.
+
+        `failing` has the links that keep failing according to the record. They are not called stable.
+        """
         links = {ends: up for ends, up in link_states(views).items() if ends[1] in members and ends[2] in members}
         down = {ends for ends, up in links.items() if not up}
         self._seen_up = (self._seen_up & links.keys()) | (links.keys() - down)
@@ -222,7 +230,9 @@ class LinkTracker:
             if outage.up_since is None or outage.flaps:
                 outage.pairs |= {ends for ends in down if ends[0] == outage.link and outage.node in ends[1:]}
                 down -= outage.pairs
-        events = [event for outage in [*self._outages] for event in self._follow(outage, links, at)]
+        events = []
+        for outage in [*self._outages]:
+            events += self._follow(outage, links, at, keeps_failing=outage.link in failing or None in failing)
         self._down = {ends: self._down.get(ends, at) for ends in down}
         times = {ends: since + self._report_delay(ends, links, timers) for ends, since in self._down.items()}
         due = {ends[0] for ends, time in times.items() if time <= at}
@@ -260,7 +270,9 @@ class LinkTracker:
         others = any(up and other[1:] == ends[1:] for other, up in links.items())
         return timers.all_ends if others and ends in self._seen_up else timers.new_ring
 
-    def _follow(self, outage: Outage, links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
+    def _follow(
+        self, outage: Outage, links: Mapping[LinkEnds, bool], at: float, *, keeps_failing: bool
+    ) -> list[RingEvent]:
         """Return follow-up events for a link outage: the link is up again, is still down, or has stopped flapping."""
         is_down = not all(links[ends] for ends in outage.pairs)
         if outage.up_since is None and not is_down:
@@ -275,6 +287,8 @@ class LinkTracker:
         elif outage.up_since is not None and outage.flaps and is_down:
             outage.since = at
             outage.up_since = None
+        elif outage.flaps and keeps_failing:
+            return []
         elif outage.up_since is not None and at - outage.up_since > (_STABLE_AFTER if outage.flaps else _FLAPPING):
             self._outages.remove(outage)
             if outage.flaps:

@@ -100,6 +100,7 @@ class Doctor(Operations):
                     raise
                 missing = [unread_logs(f"No log could be searched for incidents: {known_errors(error)[0].what}")]
             else:
+                report = await with_diagnoses(report, self.directory, self.state.ring_events)
                 incident = incident_at(at, report.incidents)
                 missing = missing_logs(report, at)
             since, until = examined_period(at, incident)

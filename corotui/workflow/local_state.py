@@ -23,6 +23,7 @@ class LocalState:
     def __init__(self, store: StateStore, directory: Directory) -> None:
         self._store = store
         self._directory = directory
+        self._loaded: object = None
 
     def node(self, name: str) -> Node:
         """Return a node from cluster.toml as it is on disk, by name or host. Raises UsageError if there is none."""
@@ -63,7 +64,11 @@ class LocalState:
         """Reload cluster.toml and corosync.conf if another program changed them. Unreadable files are ignored."""
         before = self._store.state
         with suppress(CorotuiError):
+            files = (self._directory.read_cluster_toml(), self._directory.read_conf())
+            if (files, before.cluster, before.conf) == self._loaded:
+                return  # monitoring calls this every second
             self.reload_files()
+            self._loaded = (files, self._store.state.cluster, self._store.state.conf)
         after = self._store.state
         if (after.cluster, after.conf) != (before.cluster, before.conf):
             self.evaluate()

@@ -14,7 +14,7 @@ from corotui.cluster.events import StepChanged
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
 from corotui.engine.record.recorder import close_ended_elsewhere
-from corotui.engine.record.unfinished import with_unfinished
+from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
 from corotui.monitor.change_record import newest_record
 from corotui.monitor.event_kinds import EventSource
@@ -114,6 +114,7 @@ class WatchedRing(Operations):
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         has_services = asyncio.Event()
         late = LateReports()
+        unfinished = UnfinishedWatch(self.directory)
         filling = self._filling(expected, has_services, late) if record else disabled
         reached_at = time.time()
         is_first = True
@@ -130,7 +131,7 @@ class WatchedRing(Operations):
                 if isinstance(change, Ring):
                     change = probes.added_to(change)
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
-                        change = with_unfinished(change, self.directory)
+                        change = unfinished.added_to(change)
                         if record and self.state.interrupted and change.change is None:
                             self._close_ended_elsewhere(change)
                     self.store.update(ring=self._with_outside_changes(change))

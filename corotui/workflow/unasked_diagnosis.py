@@ -12,6 +12,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import field
 from importlib import import_module
+from math import inf
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
@@ -23,6 +24,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error, known_errors
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.stability.model import RECENT as LAST_HOUR
 from corotui.monitor.symptoms import DiagnosisSchedule, Symptoms, symptoms_of
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -44,6 +46,7 @@ class UnaskedDiagnosis(Operations):
     _task: asyncio.Task[None] | None = field(default=None, init=False)
     _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
     """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
+    _healthy_at: float = field(default=-inf, init=False)
     _seen: Diagnosis | None = field(default=None, init=False)
     _announced: dict[FindingKey, bool] = field(default_factory=dict, init=False)
     """The problems that have had an event and have lasted since, and whether that event had the next step."""
@@ -71,6 +74,8 @@ class UnaskedDiagnosis(Operations):
                 finished.result()  # it fails only because of a bug
         events = self._take_result(ring)
         symptoms = symptoms_of(ring)
+        if not symptoms:
+            self._healthy_at = time.time()
         diagnosis = self.state.diagnosis
         if not symptoms and (self._tried[0] or (diagnosis is not None and diagnosis.symptoms)):
             self._tried = (symptoms, 0.0)
@@ -105,8 +110,10 @@ class UnaskedDiagnosis(Operations):
         from corotui.workflow.examiner import Examiner
 
         examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE)
+        # A fault began after the cluster was last healthy. Without this limit, each new fault would cost more.
+        period = min(RECENT, time.time() - self._healthy_at + LAST_HOUR)
         try:
-            await examiner.diagnose(await self.shells.connected(), RECENT, is_urgent=True)
+            await examiner.diagnose(await self.shells.connected(), period, is_urgent=True)
         except (CorotuiError, ExceptionGroup) as error:
             if not is_known_error(error):
                 raise

@@ -16,6 +16,7 @@ from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring, RingEvent
+from corotui.monitor.stability.model import FlappingLink, Stability
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,
@@ -207,6 +208,13 @@ def test_link_down_event_shows_whether_one_pair_or_all_nodes_are_affected(ends: 
     scope = LinkScope.PAIR if len(pairs) == 1 else LinkScope.ALL
     nodes = REST if len(pairs) == 1 else ()
     assert (event.kind, event.fields) == (EventKind.LINK_DOWN, EventFields(link=1, scope=scope, nodes=nodes))
+
+
+def test_link_is_not_called_stable_while_the_header_says_that_it_keeps_failing() -> None:
+    failing = Stability(0.0, flapping=(FlappingLink(1, ("node3",), 3, is_ongoing=True),))
+    states = [replace(state, stability=failing) for state in (LINK_DOWN, HEALTHY)]
+    events = watched((0, HEALTHY), *((10.0 + 2 * turn, states[turn % 2]) for turn in range(10)))
+    assert outlines(events)[-1] == "link-flapping 1 node3"
 
 
 def test_flapping_link_emits_one_event_when_it_flaps_and_one_when_it_is_stable() -> None:

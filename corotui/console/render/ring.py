@@ -241,7 +241,7 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
 
 
 def _render_links(ring: Ring, context: RenderContext) -> list[Row]:
-    """Return a summary row for each link, followed by the error counters."""
+    """Return a summary row for each link, followed by the error counters if no log was read."""
     rows: list[Row] = []
     for link in ring.links:
         paths: Piece = (f"{link.connected} of {link.paths} paths up", "needs")
@@ -250,6 +250,8 @@ def _render_links(ring: Ring, context: RenderContext) -> list[Row]:
         # knet's average includes the pongs that waited for a paused node.
         latency = "" if link.latency is None else f", knet's average latency is {latency_text(link.latency)}"
         rows.append(Row(StyledLine(f"link {link.link}      ", paths, faint(latency))))
+    if ring.stability is not None and ring.stability.observed:
+        return rows  # the counters count each end of each path, so they would contradict the figures of the last hour
     downs = [link.down_count for link in ring.links if link.down_count is not None]
     retransmits = [node.retransmits for node in ring.nodes if node.retransmits is not None]
     parts = [format_count(sum(downs), "link failure")] if downs else []

@@ -164,7 +164,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
 
     def _tick(self) -> None:
         if not self.exit_if_terminal_gone():
-            self.shown.request_frame()  # update the displayed ages
+            self.shown.update_ages()
             if self._is_behind:
                 self.redraw()
 

@@ -27,6 +27,9 @@ class Page(Protocol):
     def request_frame(self) -> None:
         """Schedule a redraw of the screen."""
 
+    def update_ages(self) -> None:
+        """Show the passing of time. Called once a second."""
+
     def request_quit(self) -> None:
         """Close the page. If work is running, prompt for confirmation first."""
 

@@ -193,6 +193,8 @@ def diagnose_past(
 
 
 def _is_adverse(event: RingEvent) -> bool:
+    if event.kind is EventKind.DIAGNOSED:
+        return False  # it belongs to the incident
     return event.severity in (Severity.ERROR, Severity.WARNING) or event.kind is EventKind.NODE_LEFT
 
 

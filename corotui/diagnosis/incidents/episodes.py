@@ -247,6 +247,8 @@ class _Sweep:
         for episode in reversed(self._active):
             if self._is_independent_of_stop(episode, signal, event) or _is_fenced_for_other_reason(episode, event):
                 continue
+            if signal is Signal.RESOURCE and self._is_after_recovery(episode, event):
+                continue
             if any(episode.pending.get(key, -inf) >= event.at for key in keys):
                 return episode
             is_awaited = (_Pending.FENCE_RESULT, fence_target(event)) in episode.pending
@@ -257,6 +259,12 @@ class _Sweep:
             fenced = (episode for episode in reversed(self._active) if episode.of(Signal.FENCE))
             return next((episode for episode in fenced if event.node in episode.nodes), None)
         return None
+
+    def _is_after_recovery(self, episode: Episode, failure: LogEvent) -> bool:
+        """True if a lost node has returned and Pacemaker has become idle, so that nothing is awaited any more."""
+        if not episode.rejoins or failure.resource in episode.failed_resources:
+            return False
+        return self._index.was_idle(max(episode.last, episode.rejoins[-1].at), failure.at - QUIET)
 
     def _change_of(self, loss: LogEvent) -> LogEvent | None:
         """Return the line that names the nodes of a loss. For a lost token, it is the next membership."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -43,6 +44,9 @@ async def read_node_changes(shells: Shells) -> list[KnownChanges]:
         return parse_node_changes(shell.node, text_of(sections, SECTION))
 
     return [found for found in (await on_nodes(shells, read)).ok.values() if found is not None]
+
+
+_CALM = 5.0  # seconds
 
 
 def summarize_run(run: RunRecord, entries: Sequence[JournalEntry]) -> UnfinishedChange:
@@ -132,6 +136,29 @@ def _with_holder(changes: Sequence[UnfinishedChange], holder: LockHolder | None)
 def with_unfinished(ring: Ring, directory: Directory) -> Ring:
     """Return the cluster state with the unfinished changes and their findings."""
     nodes = [view.changes for view in ring.nodes if view.reachable]
-    changes = find_unfinished(directory, nodes)
+    return _with_changes(ring, nodes, find_unfinished(directory, nodes))
+
+
+class UnfinishedWatch:
+    """Does what `with_unfinished` does for each state of a monitor. It opens a calm journal only now and then."""
+
+    def __init__(self, directory: Directory) -> None:
+        self._directory = directory
+        self._calm_nodes: object = None
+        self._calm_until = 0.0
+
+    def added_to(self, ring: Ring) -> Ring:
+        nodes = [view.changes for view in ring.nodes if view.reachable]
+        # A change holds the lock from before its first entry.
+        is_locked = self._directory.is_locked
+        if nodes == self._calm_nodes and time.monotonic() < self._calm_until and not is_locked:
+            return _with_changes(ring, nodes, ())
+        changes = find_unfinished(self._directory, nodes)
+        self._calm_nodes = None if changes or is_locked else nodes
+        self._calm_until = time.monotonic() + _CALM
+        return _with_changes(ring, nodes, changes)
+
+
+def _with_changes(ring: Ring, nodes: Sequence[KnownChanges | None], changes: Sequence[UnfinishedChange]) -> Ring:
     findings = with_unfinished_findings((*ring.findings, *damage_findings(nodes)), changes)
     return replace(ring, change=next(iter(changes), ring.change), findings=findings)

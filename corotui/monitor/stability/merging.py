@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from math import inf
 from operator import attrgetter
 from typing import Final
 
@@ -16,6 +17,7 @@ from corotui.monitor.stability.model import (
     IntervalKind,
     Period,
     RingPast,
+    clipped,
     united,
 )
 
@@ -46,6 +48,16 @@ def merged_past(stored: RingPast, fresh: RingPast) -> RingPast:
         fresh.timeout or stored.timeout,
         merged_intervals(stored.intervals, fresh.intervals),
         tuple(dict.fromkeys((*stored.outages, *fresh.outages))),
+    )
+
+
+def past_after(past: RingPast, oldest: float) -> RingPast:
+    """Return the past without the disturbances, intervals and periods that had ended by a time."""
+    return replace(
+        past,
+        disturbances=tuple(item for item in past.disturbances if is_open(item) or item.at >= oldest),
+        observed={node: clipped(periods, oldest, inf) for node, periods in past.observed.items()},
+        intervals=tuple(interval for interval in past.intervals if interval.until >= oldest),
     )
 
 

@@ -104,14 +104,24 @@ class NodeLog:
     reset_after: float | None = None
     """The time of the last line of the previous boot, if that boot ended without a shutdown."""
 
-    def continued(self, newer: NodeLog, oldest: float) -> NodeLog:
-        """Return both logs as one, back to `oldest`. A journal in memory has lost its lines after a reboot."""
+    def continued(self, newer: NodeLog) -> NodeLog:
+        """Return both logs as one. A journal in memory has lost its lines after a reboot."""
         first = newer.events[0].line.at if newer.events else float("inf")
-        earlier = [event for event in self.events if event.at >= oldest and event.line.at < first]
-        since = min(self.since, newer.since) if newer.since <= self.until or newer.has_booted(self) else newer.since
-        suppressed = tuple(at for at in dict.fromkeys((*self.suppressed, *newer.suppressed)) if at >= oldest)
-        log = replace(newer, since=max(since, oldest), events=(*earlier, *newer.events), suppressed=suppressed)
-        return replace(log, reset_after=newer.reset_after or self.reset_after)
+        earlier = [event for event in self.events if event.line.at < first]
+        is_joined = newer.since <= self.until or newer.has_booted(self)
+        return replace(
+            newer,
+            since=min(self.since, newer.since) if is_joined else newer.since,
+            events=(*earlier, *newer.events),
+            suppressed=tuple(dict.fromkeys((*self.suppressed, *newer.suppressed))),
+            reset_after=newer.reset_after or self.reset_after,
+        )
+
+    def after(self, oldest: float) -> NodeLog:
+        """Return the log without its older lines."""
+        events = tuple(event for event in self.events if event.at >= oldest)
+        suppressed = tuple(at for at in self.suppressed if at >= oldest)
+        return replace(self, since=max(self.since, oldest), events=events, suppressed=suppressed)
 
     def has_booted(self, earlier: NodeLog) -> bool:
         return self.booted_at is not None and self.booted_at > earlier.until

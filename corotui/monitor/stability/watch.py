@@ -14,7 +14,7 @@ from corotui.errors import CorotuiError
 from corotui.monitor.model import Ring, responding_views
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.assessment import assess, logged_past
-from corotui.monitor.stability.merging import merged_intervals, merged_past
+from corotui.monitor.stability.merging import merged_intervals, merged_past, past_after
 from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability
 from corotui.monitor.stability.readings import ReadingLog
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
@@ -27,11 +27,12 @@ _FOLLOW_UP = 10.0  # seconds until one more read, which finds the end of a distu
 _ROUTINE = 600.0  # seconds between two reads of a calm cluster; a node that is polled signals no late token
 _OVERLAP = 30.0  # seconds that are read again, because journald may store a line late
 _SLOW_NODE = 5.0  # seconds for which a node may delay the others' logs
+_LINES_KEPT = RECENT + 300.0  # seconds
 _REFRESH = 5.0  # seconds after which the same past is assessed again, because its hour moves on
 
 
 class StabilityWatch:
-    """Reads the nodes' logs after each sign of a disturbance. `look_back` is the age of the oldest line to keep.
+    """Reads the nodes' logs after each sign of a disturbance. `look_back` is the age of the oldest result to keep.
 
     `stored` is the recent past in the history, which still knows what an unreachable node has logged.
     """
@@ -117,6 +118,7 @@ class StabilityWatch:
     async def _refresh(self, shell: OpenShell, age: float) -> None:
         """A node that has just lost power still counts as reachable, so a slow read continues in the background."""
         assert self._ring is not None
+        self._forget_lines(time.time())
         for view in self._ring.nodes:
             if view.reachable and view.name not in self._reads:
                 self._reads[view.name] = asyncio.create_task(self._read(shell, view.name, age))
@@ -133,6 +135,13 @@ class StabilityWatch:
         self._unlogged = frozenset(name for name in answered if name not in logged.observed)
         self._stability = None
 
+    def _forget_lines(self, now: float) -> None:
+        """Keep only the result of the lines that are older than an hour, so that memory and work do not grow."""
+        if self._logged is None or self._reads or all(log.since > now - _LINES_KEPT for log in self._logs.values()):
+            return
+        self._stored = past_after(self._logged, now - self._look_back)
+        self._logs = {node: log.after(now - RECENT) for node, log in self._logs.items()}
+
     async def _read(self, shell: OpenShell, node: str, age: float) -> None:
         known = self._logs.get(node)
         wanted = age
@@ -141,7 +150,7 @@ class StabilityWatch:
         with suppress(CorotuiError):
             log = await read_ring_log(await shell(node), wanted, Purpose.POLL)
             if log is not None:
-                self._logs[node] = log if known is None else known.continued(log, time.time() - self._look_back)
+                self._logs[node] = log if known is None else known.continued(log)
                 self._depths[node] = age
 
 

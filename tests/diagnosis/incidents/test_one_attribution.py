@@ -11,6 +11,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.live import seconds_ahead
 from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
+from tests.support.fencing_logs import NOT_FENCED
 from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past
 from tests.support.stability import series
@@ -69,3 +70,23 @@ def test_of_two_clocks_the_one_that_agrees_with_this_machine_dates_the_incident(
     (incident,) = analyse(logs).incidents
     assert incident.end == START + 5
     assert seconds_ahead(logs) == 0
+
+
+@pytest.mark.parametrize("node", ["b", "c"])
+@pytest.mark.parametrize(
+    "aftermath",
+    [
+        "111 a schedulerd Actions: Move db ( b -> c )",
+        "230 a fenced Operation 'reboot' targeting b by a for pacemaker-controld.7@a: Timer expired",
+    ],
+    ids=["blocked move", "late result"],
+)
+def test_failed_fencing_does_not_swallow_a_later_outage(node: str, aftermath: str) -> None:
+    later = f"""
+    200 ac corosync [TOTEM ] A new membership (1.22) was formed. Members joined: 2
+    240 a controld State transition S_TRANSITION_ENGINE -> S_IDLE
+    590 a schedulerd Actions: Start db ( {node} )
+    591 {node} controld Result of start operation for db on {node}: error
+    """
+    kinds = [incident.kind for incident in analyse(log_set(NOT_FENCED, aftermath, later)).incidents]
+    assert kinds == [IncidentKind.FENCING_FAILED, IncidentKind.RESOURCE_FAILED]
