@@ -1,6 +1,6 @@
 """Measure how long an operator waits for an answer, as multiples of `ssh NODE crm_mon -1`.
 
-    python -m tests.bench.answer_speed [--rounds 7] [--against CHECKOUT]... [--instance NAME] [--peers]
+    python -m tests.bench.answer_speed [--rounds 7] [--against CHECKOUT]... [--instance NAME] [--peers] [--only WORD]
 
 Needs root for three Pacemaker nodes. Measures without a delay, and with round trips of 100 ms. Each round runs every
 program once; the first is not counted. Prints one JSON document with medians and their ratios to the reference.
@@ -96,6 +96,7 @@ def measure(practice: PracticeCluster, folder: Path, args: argparse.Namespace) -
     if args.peers:
         run_long(practice, ["node1"], f"{INSTALL} pcs crmsh; systemctl -q disable --now pcsd pcsd-ruby")
         programs |= {line: partial(over_ssh, line) for line in ("pcs status", "crm status")}
+    programs = {name: program for name, program in programs.items() if args.only in name}
     report = {}
     for label, round_trip in (("nearby", 0.0), ("100 ms", 0.1)):
         with routed(practice, folder, round_trip):
@@ -107,6 +108,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add_comparison_options(parser)
     parser.add_argument("--peers", action="store_true", help="also install and measure pcs and crmsh")
+    parser.add_argument("--only", default="", metavar="WORD", help="measure only the programs with this word")
     args = parser.parse_args()
     keep_compiled_code()
     name = args.instance or f"t{os.getpid()}-answers"
