@@ -138,9 +138,9 @@ def test_first_screen_imports_no_planner_or_connection(pane: str) -> None:
     assert "asyncssh" not in loaded
 
 
-def test_status_imports_no_history_and_no_parser_of_failures() -> None:
+def test_status_imports_no_history_no_discovery_and_no_parser_of_failures() -> None:
     loaded = modules_after("import corotui.cli.commands.status, corotui.workflow.status")
-    later = ("monitor.history.store", "stack.logs.failure_logs", "stack.logs.recognize", "stack.messages")
+    later = ("monitor.history.store", "stack.logs.failure_logs", "stack.messages", "workflow.discovery")
     assert [name for name in later if f"corotui.{name}" in loaded] == []
 
 

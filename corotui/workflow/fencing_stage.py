@@ -5,8 +5,10 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
-from corotui.diagnosis.review.model import Component, LastTest, TrialStatus
 from corotui.workflow.state import WorkflowState
+
+if TYPE_CHECKING:
+    from corotui.diagnosis.review.model import LastTest
 
 if TYPE_CHECKING:
     from corotui.stack.pacemaker.cib import Cib, FenceDevice
@@ -50,8 +52,12 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
 
 def last_fencings(state: WorkflowState) -> dict[str, LastTest]:
     """Return the failover test that last reset each node, according to the last review."""
+    if state.review is None:
+        return {}
+    from corotui.diagnosis.review.model import Component  # every command imports this module, but few need a review
+
     tests = {}
-    for outcome in () if state.review is None else state.review.outcomes:
+    for outcome in state.review.outcomes:
         if outcome.last_test is not None and outcome.failure.component is Component.NODE:
             tests[outcome.failure.subject] = outcome.last_test
     return {node: tests[node] for node in state.node_names if node in tests}
@@ -59,7 +65,7 @@ def last_fencings(state: WorkflowState) -> dict[str, LastTest]:
 
 def unproven_nodes(state: WorkflowState) -> tuple[str, ...]:
     """Return the nodes that are not known to have passed a real fencing with the present configuration."""
-    proven = [node for node, test in last_fencings(state).items() if test.status is TrialStatus.PASSED]
+    proven = [node for node, test in last_fencings(state).items() if test.has_passed]
     return tuple(node for node in state.node_names if node not in proven)
 
 

@@ -456,7 +456,7 @@ class WorkflowState:
     @property
     def nodes_to_install(self) -> tuple[str, ...]:
         """Names of the nodes on which corosync will be installed or replaced."""
-        if self.cluster.install.method is not InstallMethod.SOURCE:
+        if self.cluster.install.method is not InstallMethod.SOURCE or not self.facts:
             return self.nodes_without_corosync
         from corotui.setup.source.replacement import nodes_to_build_for  # the console opens sooner without the manifest
 

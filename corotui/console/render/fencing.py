@@ -64,7 +64,7 @@ def render_proof(tests: Mapping[str, LastTest], context: RenderContext) -> list[
     groups: dict[tuple[str, str], list[str]] = {}
     for node, test in tests.items():
         phrase = describe_last_test(test)
-        glyph = "done" if test.status is TrialStatus.PASSED else "needs"
+        glyph = "done" if test.has_passed else "needs"
         groups.setdefault(("failed" if phrase.is_bad else glyph, phrase.text), []).append(node)
     rows = []
     for (glyph, text), nodes in groups.items():

@@ -147,6 +147,10 @@ class LastTest:
     has_changed: bool | None = None
     """True if the configuration has changed since, or None if that is unknown."""
 
+    @property
+    def has_passed(self) -> bool:
+        return self.status is TrialStatus.PASSED
+
 
 @dataclass(frozen=True, slots=True)
 class FailureOutcome:

@@ -27,7 +27,6 @@ from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.replication.stored import databases_of
 
 _INSTANCES = {
     HealthKind.STANDBY_UNFIT: (STANDBY_UNFIT, "{name} has an unfit standby on {nodes}"),
@@ -72,6 +71,8 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
         why += " The agent has not rejected this instance, so Pacemaker may still promote it."
     quotes = logged_quotes(view, resource, node)[:2]
     remedy = Remedy(f"repair the replication to {node}", manual=_REPAIRS[replica.state])
+    from corotui.stack.replication.stored import databases_of  # a healthy cluster never needs it
+
     is_postgresql = any(database.resource == resource.name for database in databases_of(view.cib))
     if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
         why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."

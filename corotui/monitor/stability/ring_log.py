@@ -32,25 +32,26 @@ _FIRST_MEMBERSHIP = 60.0  # seconds within which a starting corosync has formed 
 _COPY = 0.1  # seconds within which the journal gets a message twice, from syslog and from stderr
 
 _PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui")))
+_BOOTED = "f77379a8490b408bbe5f6940505a777b"  # the ID of "Journal started"
 _SHUT_DOWN = "Journal stopped"  # journald's last line
 _SUPPRESSED = "a596d6fe7bfa4994828e72309e95d61e"  # the ID of "Suppressed N messages" in systemd's catalog
 
 # The newest entries come first, so an output that ends early is still complete for a shorter period. Single
 # retransmissions are normal, so only the fifth within 10 s is printed. The node's clock may differ, so it gets an age.
-# If the period has no membership, an older one shows that corosync's lines reach the journal. After a start
-# of corosync, the last line of the previous boot shows whether the machine was reset.
+# If the period has no membership, an older one shows that corosync's lines reach the journal. After a reboot,
+# the last line of the previous boot shows whether the machine was reset.
 RING_LOG_FUNCTION = rf"""
 ring_log() (
     export TZ=UTC
     [ -d /run/systemd/system ] || exit 0
     form=$(precise_form)
-    printf 'first '
-    limit "$3" journalctl -q --no-pager -o "$form" _PID=1 2>/dev/null | head -n 1
-    echo
+    first=$(limit "$3" journalctl -q --no-pager -o "$form" _PID=1 2>/dev/null | head -n 1)
+    printf 'first %s\n' "$first"
     {{
         newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" SYSLOG_IDENTIFIER=corosync \
-            SYSLOG_IDENTIFIER=corotui _UID=0 + MESSAGE_ID={_SUPPRESSED} _TRANSPORT=driver 2>/dev/null || echo failed
-    }} | awk -v most="$2" -v phrases={command(_PHRASES)} '
+            SYSLOG_IDENTIFIER=corotui _UID=0 + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver \
+            2>/dev/null || echo failed
+    }} | awk -v most="$2" -v first="${{first%% *}}" -v phrases={command(_PHRASES)} '
         BEGIN {{ count = split(phrases, phrase, "|") }}
         $0 == "failed" {{ failed = 1; exit }}
         !/^[0-9A-Z]/ {{ next }}
@@ -58,12 +59,12 @@ ring_log() (
         / systemd-journal[^ ]*: Suppressed .*corosync/ {{ print; next }}
         /Retransmit List/ && ++burst[$1 ~ /^[0-9]/ ? substr($1, 1, 9) : $2 substr($3, 1, 7)] != 5 {{ next }}
         /new membership/ {{ formed = 1 }}
-        /Cluster Engine.* start/ {{ started = 1 }}
+        /: Journal started/ && ($1 !~ /^[0-9]/ || $1 - first > 5) {{ rebooted = 1 }}
         {{ for (i = 1; i <= count; i++) if (index($0, phrase[i])) {{ print; kept++; break }} }}
         kept >= 2000 {{ failed = 1; exit }}
         END {{
             print (failed || NR >= most ? "cut " last : "complete")
-            exit formed && started ? 2 : formed || failed
+            exit formed && rebooted ? 2 : formed || failed
         }}'
     case $? in
     2)
