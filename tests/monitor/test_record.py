@@ -297,3 +297,10 @@ def test_power_cut_of_a_calm_cluster_is_seen_in_the_end_of_the_last_boot(age: in
 def test_path_to_a_node_that_lost_power_a_moment_earlier_is_not_a_failed_link() -> None:
     past = past_of(node1=restarted(300, RAN), node2=restarted(299, RAN, *links(330, [1], "down")))
     assert not of_kind(past, DisturbanceKind.LINK_FAILURE)
+
+
+@pytest.mark.parametrize(("priority", "expected"), [("info", True), ("notice", False)])
+def test_link_failures_are_unknown_if_their_priority_is_not_logged(priority: str, expected: bool) -> None:
+    views = [replace(view, settings={**view.settings, "logging.syslog_priority": priority}) for view in RING.nodes]
+    logs = {node: node_log(node, "", NOW) for node in NAMES}
+    assert stability_of(replace(RING, nodes=tuple(views)), logs, RingPast(), NOW).logs_links is expected

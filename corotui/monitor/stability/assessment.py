@@ -9,7 +9,7 @@ from operator import attrgetter
 
 from corotui.cluster.events import Purpose
 from corotui.monitor.model import Ring
-from corotui.monitor.stability.coverage import logs_to_journal, observed_runs, restarts
+from corotui.monitor.stability.coverage import logs_links, logs_to_journal, observed_runs, restarts
 from corotui.monitor.stability.disturbances import find_disturbances
 from corotui.monitor.stability.flapping import flapping_links
 from corotui.monitor.stability.intervals import combined, logged_intervals
@@ -66,6 +66,7 @@ def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) 
         past,
         {node: log.booted_at for node, log in logs.items() if log.booted_at is not None},
         {node: log.ahead for node, log in logs.items()},
+        not logs or any(logs_links(view) for view in ring.nodes if view.name in logs),
     )
 
 

@@ -45,6 +45,11 @@ def logs_to_journal(view: NodeView, log: NodeLog) -> bool:
     return view.settings.get("logging.syslog_priority") not in _SILENT_PRIORITIES
 
 
+def logs_links(view: NodeView) -> bool:
+    """knet logs the state of a link as info (links.c)."""
+    return view.settings.get("logging.syslog_priority") != "notice"
+
+
 def observed_runs(lines: RingLines, view: NodeView, log: NodeLog) -> list[ObservedRun]:
     """Return the runs, oldest first. Before a crash or missing lines, a run ends with its last line."""
     events = lines.find(None, log.since, node=log.node)

@@ -272,6 +272,8 @@ class Stability:
     booted_at: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
     clocks_ahead: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
     """The seconds by which each node's clock is ahead of this machine's."""
+    logs_links: bool = field(default=True, metadata=TRANSIENT)
+    """False if no node logs the failures of its links."""
 
     def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
         """Return the disturbances of these kinds that were not planned."""

@@ -87,7 +87,8 @@ def describe_counts(stability: Stability) -> str:
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the complete log of a running corosync."
     period = "Last hour" if seconds >= _WHOLE_HOUR else f"Last hour, {format_age(seconds)} observed"
-    return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}."
+    limit = "" if stability.logs_links else " Link failures are unknown, because syslog_priority is notice."
+    return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}.{limit}"
 
 
 def _all_or(nodes: Sequence[str]) -> str:
