@@ -11,6 +11,7 @@ import pytest
 from textual import events
 
 from corotui.changes.config.model import Plan
+from corotui.cluster.events import Note
 from corotui.cluster.model import InstallMethod
 from corotui.console import background
 from corotui.console.editor import Editor
@@ -583,6 +584,19 @@ async def test_filter_hides_other_items_until_escape() -> None:
         await ui.press("escape")
         assert "node1's firewall" in ui.text
         assert ui.step == "prerequisites"
+
+
+async def test_unchanged_log_is_not_drawn_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with console(console_states.ring()) as ui:
+        ui.workflow.report_event(Note(text="A note."))
+        await ui.press("l")
+        redraws = []
+        monkeypatch.setattr(ui.session.screen.log_pane, "set_rows", redraws.append)
+        await ui.settle()
+        assert not redraws
+        ui.workflow.report_event(Note(text="Another note."))
+        await ui.settle()
+        assert len(redraws) == 1
 
 
 async def test_log_can_be_enlarged_and_focused() -> None:

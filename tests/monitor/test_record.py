@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from dataclasses import replace
 
 import pytest
@@ -10,13 +12,16 @@ from corotui.directory.directory import Directory
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.health import HealthKind, cluster_health
 from corotui.monitor.history.store import stored_past
+from corotui.monitor.model import Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.assessment import assess, logged_past, stability_of
 from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, IntervalKind, Period, RingPast
+from corotui.monitor.stability.model import WEEK, DisturbanceCause, DisturbanceKind, IntervalKind, Period, RingPast
+from corotui.monitor.stability.ring_log import NodeLog
 from corotui.monitor.stability.samples import SampledPast
 from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
+from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LateReports, Suspensions
 from corotui.monitor.symptoms import symptoms_of
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
@@ -304,3 +309,32 @@ def test_link_failures_are_unknown_if_their_priority_is_not_logged(priority: str
     views = [replace(view, settings={**view.settings, "logging.syslog_priority": priority}) for view in RING.nodes]
     logs = {node: node_log(node, "", NOW) for node in NAMES}
     assert stability_of(replace(RING, nodes=tuple(views)), logs, RingPast(), NOW).logs_links is expected
+
+
+async def test_monitor_keeps_the_losses_of_the_week_but_only_the_lines_of_the_last_hour(monkeypatch) -> None:
+    now = time.time()
+    line = f"{now - 86400:.6f} node1 corosync[7]: {LOST}"
+    old = node_log("node1", line, now).events
+    counts = []
+
+    async def read(node: str, age: float, _: object) -> NodeLog:
+        return NodeLog(node, now - age, time.time(), old if node == "node1" and age > 86400 else ())
+
+    def count_lines(ring: Ring, logs: dict[str, NodeLog]) -> RingPast:
+        counts.append(sum(len(log.events) for log in logs.values()))
+        return logged_past(ring, logs)
+
+    async def shell(node: str) -> str:
+        return node
+
+    for name, value in {"read_ring_log": read, "logged_past": count_lines, "_FIRST_DELAY": 0, "_ROUTINE": 0}.items():
+        monkeypatch.setattr(f"corotui.monitor.stability.watch.{name}", value)
+    watch = StabilityWatch(WEEK)
+    watch.added_to(RING, now)
+    updates = asyncio.Queue()
+    running = asyncio.create_task(watch.run(shell, lambda: updates.put_nowait(watch.added_to(RING, time.time()))))
+    rings = [await updates.get() for _ in range(4)]
+    running.cancel()
+    await asyncio.wait([running])
+    assert counts[:4] == [0, 1, 0, 0]
+    assert [len(ring.stability.past.disturbances) for ring in rings] == [0, 1, 1, 1]

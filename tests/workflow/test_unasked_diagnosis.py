@@ -17,6 +17,7 @@ from corotui.errors import WorkError
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.history.store import latest_events
 from corotui.monitor.model import RingEvent
+from corotui.monitor.symptoms import symptoms_of
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
 from tests.support.open_workflow import opened
@@ -82,6 +83,7 @@ class SlowDoctor:
         self.calls: list[dict] = []
         self.may_end = asyncio.Event()
         self.cancelled = 0
+        self.finding = STOPPED
         self.error: Exception | None = None
         use(examine=self)
 
@@ -94,7 +96,7 @@ class SlowDoctor:
             raise
         if self.error:
             raise self.error
-        return Examination((STOPPED,))
+        return Examination((self.finding,))
 
 
 @pytest.fixture
@@ -156,6 +158,21 @@ async def test_diagnosis_during_which_the_fault_ends_is_neither_shown_nor_announ
         await scene.several_polls()
     assert not scene.diagnosed
     assert not any(state.current_diagnosis for state in states)
+
+
+async def test_certain_cause_is_kept_although_the_symptoms_change_during_the_diagnosis(scene: Scene) -> None:
+    doctor = SlowDoctor()
+    doctor.finding = Finding(Severity.ERROR, "port-in-use", "Another program has the port on node3.", "node3")
+    scene.stop_node3()
+    async with scene.watching():
+        await scene.until(lambda: doctor.calls)
+        before = symptoms_of(scene.workflow.state.ring)
+        scene.nodes["node2"].stopped()
+        await scene.until(lambda: symptoms_of(scene.workflow.state.ring) != before)
+        doctor.may_end.set()
+        doctor.may_end.clear()  # the next diagnosis never ends
+        await scene.until(lambda: scene.diagnosed)
+    assert [event.fields.code for event in scene.diagnosed] == ["port-in-use"]
 
 
 async def test_failed_diagnosis_is_reported_once_and_monitoring_continues(scene: Scene) -> None:

@@ -39,7 +39,7 @@ class RecordedPast:
     """By view."""
     metrics: str
 
-    def replay(self, view: str, *options: str, has_history: bool = True) -> Answer:
+    def replay(self, view: str, *options: str) -> Answer:
         conversation = self.conversations[view]
         if self.scenario.clock_ahead:
             conversation = _shifted(conversation, self.scenario.damaged_node, self.scenario.clock_ahead)
@@ -47,8 +47,7 @@ class RecordedPast:
         with TemporaryDirectory(prefix="corotui-tests-case-") as folder:
             Path(folder, HISTORY).parent.mkdir(mode=0o700)
             for name, content in self.files.items():
-                if has_history or name != HISTORY:
-                    Path(folder, name).write_bytes(base64.b64decode(content))
+                Path(folder, name).write_bytes(base64.b64decode(content))
             return replay(conversation, command, folder, *words, *options)
 
     def save(self, folder: Path) -> None:
