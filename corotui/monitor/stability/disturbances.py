@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
+from operator import attrgetter
 
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import quorum_losses, reformings
@@ -18,6 +21,8 @@ _SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs
 _BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
 _TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
 _TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
+_OVERLAPPING = 5  # the most losses that can last at the same time, in different partitions
+_AT = attrgetter("at")
 _COSTING_VOTES = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE)
 _TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
 
@@ -34,7 +39,7 @@ def find_disturbances(lines: RingLines, intervals: Sequence[Interval]) -> tuple[
     inquorate = quorum_losses(lines, intervals)
     marked += [replace(loss, is_planned=_is_planned_quorum_loss(lines, loss, causes)) for loss in inquorate]
     marked += reformings(lines, losses)
-    return tuple(sorted((*marked, *absences), key=lambda item: item.at))
+    return tuple(sorted((*marked, *absences), key=_AT))
 
 
 def _simultaneous(events: Iterable[LogEvent], seconds: Callable[[float], float]) -> Iterator[list[LogEvent]]:
@@ -64,7 +69,7 @@ def token_losses(lines: RingLines) -> list[Disturbance]:
 def _loss_groups(lines: RingLines) -> list[list[LogEvent]]:
     groups: list[list[LogEvent]] = []
     for event in lines.find(LogKind.TOKEN_LOST):
-        for group in reversed(groups[-5:]):
+        for group in reversed(groups[-_OVERLAPPING:]):
             if all(other.node != event.node for other in group) and _is_same_loss(lines, group[0], event):
                 group.append(event)
                 break
@@ -102,7 +107,8 @@ def _loss(lines: RingLines, group: Sequence[LogEvent]) -> Disturbance:
 
 
 def _is_during_loss(lines: RingLines, at: float, losses: Sequence[Disturbance]) -> bool:
-    for loss in losses:
+    position = bisect_right(losses, at, key=_AT)
+    for loss in losses[max(0, position - _OVERLAPPING) : position + _OVERLAPPING]:
         timeout = loss.timeout or lines.timeout(loss.at)
         since = loss.at - timeout
         if since - _SLACK <= at <= since + (loss.seconds or 3 * timeout) + _SLACK / 2:
@@ -214,7 +220,10 @@ def _link_failures(
     lines: RingLines, losses: Sequence[Disturbance], absences: Sequence[Disturbance]
 ) -> Iterator[tuple[Disturbance, list[LogEvent]]]:
     """Yield the failures that are not the effect of a pause, a lost node or a stop."""
-    failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, absences)]
+    by_node: dict[str | None, list[Disturbance]] = defaultdict(list)
+    for absence in absences:
+        by_node[absence.node].append(absence)
+    failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, by_node)]
     failures = [event for event in failures if not _is_to_paused_node(lines, event)]
     down_until: dict[object, float] = {}
     for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + _SLACK):
@@ -243,17 +252,19 @@ def _is_to_paused_node(lines: RingLines, failure: LogEvent) -> bool:
     return any(node in ends or not any(ends) for node in paused)
 
 
-def _is_to_absent_node(lines: RingLines, failure: LogEvent, absences: Sequence[Disturbance]) -> bool:
+def _is_to_absent_node(
+    lines: RingLines, failure: LogEvent, absences: Mapping[str | None, Sequence[Disturbance]]
+) -> bool:
     ends = lines.path(failure)[1:]
     timeout = lines.timeout(failure.at)
-    for absence in absences:
+    for end in filter(None, ends):
         # A lost node's links go down before the token and the consensus time out.
-        since = absence.at - 3 * timeout
-        if absence.node in ends and since <= failure.at <= absence.at + (absence.seconds or inf) + _SLACK:
+        own = absences.get(end, ())
+        position = bisect_right(own, failure.at + 3 * timeout, key=_AT)
+        if position and failure.at <= own[position - 1].at + (own[position - 1].seconds or inf) + _SLACK:
             return True
-    for end in set(ends) - {failure.node, ""}:
-        later = lines.find(None, failure.at, node=end)
-        if later and later[0].kind is LogKind.COROSYNC_STARTED:
+        later = lines.first(end, failure.at)
+        if end != failure.node and later is not None and later.kind is LogKind.COROSYNC_STARTED:
             return True  # it had died, and so has the witness before it could log the loss
     stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - _SLACK, failure.at + _SLACK)
     return any(stop.node in ends for stop in stops)

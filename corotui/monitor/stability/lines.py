@@ -39,7 +39,10 @@ class RingLines:
     def __init__(self, events: Iterable[LogEvent], setup: RingSetup) -> None:
         self.setup = setup
         self._events: dict[tuple[LogKind | None, str], list[LogEvent]] = defaultdict(list)
+        self._paths: dict[tuple[str, LinkEnds], list[LogEvent]] = defaultdict(list)
         for event in sorted(events, key=_AT):
+            if event.kind in (LogKind.LINK_DOWN, LogKind.LINK_UP):
+                self._paths[event.node, self.path(event)].append(event)
             for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
                 self._events[key].append(event)
 
@@ -73,11 +76,23 @@ class RingLines:
         position = bisect_right(events, event.at, key=_AT)
         return events[position] if position < len(events) else None
 
+    def first(self, node: str, since: float) -> LogEvent | None:
+        """Return a node's first event from a time on."""
+        events = self._events.get((None, node), [])
+        position = bisect_left(events, since, key=_AT)
+        return events[position] if position < len(events) else None
+
+    def changes(self, node: str, path: LinkEnds) -> Sequence[LogEvent]:
+        """Return the lines in which a node logged that a path went down or came up."""
+        return self._paths.get((node, path), [])
+
     def recovery(self, failure: LogEvent) -> LogEvent | None:
         """Return the line in which the same node logged that a failed path was up again."""
-        path = self.path(failure)
-        later = self.find(LogKind.LINK_UP, failure.at, node=failure.node)
-        return next((event for event in later if self.path(event) == path), None)
+        changes = self.changes(failure.node, self.path(failure))
+        for position in range(bisect_left(changes, failure.at, key=_AT), len(changes)):
+            if changes[position].kind is LogKind.LINK_UP:
+                return changes[position]
+        return None
 
     def name(self, node_id: int) -> str:
         return self.setup.names.get(node_id, str(node_id))

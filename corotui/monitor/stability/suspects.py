@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
+from operator import attrgetter
 
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, outlasts_pause
@@ -79,11 +81,9 @@ def _has_working_link(lines: RingLines, failures: Sequence[LogEvent]) -> bool:
 
 def _was_up(lines: RingLines, failure: LogEvent, link: int) -> bool:
     path = (link, *lines.path(failure)[1:])
-    changes = [*lines.find(LogKind.LINK_DOWN, node=failure.node), *lines.find(LogKind.LINK_UP, node=failure.node)]
-    changes = sorted((event for event in changes if lines.path(event) == path), key=lambda event: event.at)
-    earlier = [event for event in changes if event.at <= failure.at]
-    if earlier:
-        return earlier[-1].kind is LogKind.LINK_UP
+    changes = lines.changes(failure.node, path)
+    if position := bisect_right(changes, failure.at, key=attrgetter("at")):
+        return changes[position - 1].kind is LogKind.LINK_UP
     if changes:
         return changes[0].kind is LogKind.LINK_DOWN
     return path not in lines.setup.down
