@@ -23,8 +23,8 @@ FINDING_PAGES = {
     "split-brain waits-for-all",
     "recovery": "change-",
     "troubleshooting": "resource-failed resource-stopped",
-    "node-return": "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-uncompared "
-    "data-unread failed-stop-outdated fencing-loop repair-hold return-unsafe",
+    "node-return": "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-outdated "
+    "data-uncompared data-unread failed-stop-outdated fencing-loop repair-hold return-unsafe",
     "incidents": "incident lost-lately",
     "replication": "replica- replication- resource-standby-unfit writes-blocked",
     "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "

@@ -22,7 +22,7 @@ from corotui.monitor.model import RingEvent
 from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes
+from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes, unread_primary
 from corotui.stack.replication.stored import UnreadData, query_stored, read_copies, unread_copies
 
 _DIAGNOSE_AGAIN = "Run `corotui doctor` again."
@@ -66,13 +66,15 @@ async def check_remedies(
         DataImpact(remedy.rebuilds, DataEffect.UNKNOWN, f"the rebuild may delete writes that only {remedy.node} has")
         for remedy in rebuilds
     ]
+    held = [item for item in stored if item.node in released and item.node in item.database.held_nodes]
+    may_promote = bool(dead) or any(unread_primary(item, stored) for item in held)
+    if may_promote and stack.status is not None and stack.cib is not None:
+        history = await asyncio.to_thread(sources.read_history)
+        data += data_at_stake(stack.status, stack.cib, stored, history)
     if not dead:
         return FixChecks(tuple(refusals), data=tuple(data))
     lives = await _check_lives([assumed.own_name(name) for name in dead], situation, shells, assumed, sources)
     refusals += [_refuse_declaration(life) for life in lives if not life.may_be_declared_dead]
-    if stack.status is not None and stack.cib is not None:
-        history = await asyncio.to_thread(sources.read_history)
-        data += data_at_stake(stack.status, stack.cib, stored, history)
     return FixChecks(tuple(refusals), (_declared_dead(lives),), tuple(data))
 
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.kept_causes import kept_cause
-from corotui.diagnosis.incidents.fix_notes import note_text
+from corotui.diagnosis.incidents.fix_notes import note_text, plain_note_text
 from corotui.directory.lock import operator_name
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import RemoteScript
@@ -30,11 +30,13 @@ done
 
 
 async def note_fixes(shells: Shells, findings: Sequence[Finding], began: float) -> None:
-    """Note each error that the doctor has diagnosed. The fix has succeeded, so a node that fails here is ignored."""
+    """Note each fix, with its cause if that was an error. The fix has succeeded, so a node that fails is ignored."""
     words = []
     for finding in findings[:_MAX_NOTES]:
-        if finding.role is Role.PROBLEM and finding.severity is Severity.ERROR and finding.chosen_remedies:
-            words += [finding.code, note_text(kept_cause(finding, began, finding.chosen_remedies[0].title))]
+        if finding.chosen_remedies:
+            cause = kept_cause(finding, began, finding.chosen_remedies[0].title)
+            is_cause = finding.role is Role.PROBLEM and finding.severity is Severity.ERROR
+            words += [finding.code, note_text(cause) if is_cause else plain_note_text(cause)]
     if words:
         seconds = f"{max(0.0, time.time() - began):.0f}"
         await on_nodes(shells, lambda shell: _SCRIPT.run(shell, operator_name(), seconds, *words))

@@ -10,10 +10,11 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes.data import hold_fix
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
-from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident
+from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident, IncidentKind
 from corotui.stack.pacemaker.values import HOLD_PREFIX, resource_id
 
 FENCING_LOOP = "fencing-loop"
+_LOSSES = (IncidentKind.UNEXPECTED_REBOOT, IncidentKind.NODE_LOST)
 _ROUND = 900.0
 """The seconds within which a node in a loop is fenced again. A large server needs ten minutes to boot."""
 
@@ -26,7 +27,7 @@ def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now:
     succeeded = [item for incident in incidents for item in incident.fencings if item.outcome is FenceOutcome.SUCCEEDED]
     for node in view.state.members:
         series = _last_series([item for item in succeeded if item.target == node.name], now)
-        if len(series) < 2:
+        if len(series) < 2 or _was_back(node.name, series[-1], incidents):
             continue
         # Only a resource's failure follows from the return itself. Other repeated losses have their own findings.
         named = {resource_id(word) for word in series[-1].reason.split()}
@@ -50,6 +51,15 @@ def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now:
             remedies=(hold_fix(context, view, resource, node.name),),
             breaks=(Subject(Part.RETURN, node.name),),
         )
+
+
+def _was_back(node: str, last: Fencing, incidents: Sequence[Incident]) -> bool:
+    """True if the node has since been promoted, or has run until something other than a fencing took it away."""
+    for incident in incidents:
+        is_lost_again = incident.kind in _LOSSES and node in incident.nodes and incident.start > last.at
+        if is_lost_again or any(item.node == node and item.at > last.at for item in incident.promotions):
+            return True
+    return False
 
 
 def _last_series(fencings: Sequence[Fencing], now: float) -> list[Fencing]:

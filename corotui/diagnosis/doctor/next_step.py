@@ -78,7 +78,9 @@ _URGENCIES = {
     **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE), _Urgency.HARM),
     **dict.fromkeys((CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
-    **dict.fromkeys((DataDamage.CRASHED, DataDamage.LOCKED, data.STOP_OUTDATED), _Urgency.RECOVERY),
+    **dict.fromkeys(
+        (DataDamage.CRASHED, DataDamage.LOCKED, DataDamage.OUTDATED, data.STOP_OUTDATED), _Urgency.RECOVERY
+    ),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
     **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),

@@ -60,8 +60,8 @@ _CODES = {
     "service-port-closed service-not-listening",
     Part.REDUNDANCY: "resource-instance-missing resource-no-failover",
     Part.RETURN: "return-unsafe",
-    Part.DATA: "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-uncompared "
-    "data-unread failed-stop-outdated",
+    Part.DATA: "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-outdated "
+    "data-uncompared data-unread failed-stop-outdated",
     Part.OPERATION: "failover-test change-interrupted quorum-forced repair-hold replication-suspended "
     "fence-device-paused constraint-left-over",
 }

@@ -11,7 +11,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
-from corotui.diagnosis.incidents.fix_notes import noted_causes
+from corotui.diagnosis.incidents.fix_notes import fix_time, noted_fix
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import (
     Confidence,
@@ -136,8 +136,9 @@ def _recoveries(index: EventIndex, incidents: Sequence[Incident]) -> list[RingEv
 
 def _fixes(report: IncidentReport) -> Iterator[RingEvent]:
     seen_at: dict[str, float] = {}
-    for cause in noted_causes(report.fix_notes):
-        if cause.at - seen_at.get(cause.fix, -inf) > SAME_EVENT:
-            fields = EventFields(title=f"Fix: {cause.fix}", operator=cause.fixed_by or None, code=cause.code)
-            yield RingEvent(cause.at, EventKind.OPERATION, fields=fields)
-        seen_at[cause.fix] = cause.at
+    for note in report.fix_notes:
+        title = f"Fix: {noted_fix(note)}"
+        if note.at - seen_at.get(title, -inf) > SAME_EVENT:  # every node has a copy
+            fields = EventFields(title=title, operator=note.user or None, code=note.action)
+            yield RingEvent(fix_time(note), EventKind.OPERATION, fields=fields)
+        seen_at[title] = note.at

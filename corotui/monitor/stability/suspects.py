@@ -46,6 +46,8 @@ def with_suspects(
     until = inf if item.seconds is None else since + item.seconds
     timeout = lines.timeout(item.at)
     logged = {node: lines.find(None, since, min(until, item.at + timeout), node) for node in (*nodes, *departed)}
+    if reset := tuple(node for node, own in logged.items() if own and own[0].kind is LogKind.COROSYNC_STARTED):
+        return replace(item, nodes=reset, cause=DisturbanceCause.NO_RESPONSE)  # back before it was missed
     silent = tuple(node for node in departed if not logged[node])
     # If several nodes have died, all failed paths have the survivor in common.
     if silent != tuple(departed):

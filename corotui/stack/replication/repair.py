@@ -38,6 +38,8 @@ class DataDamage(StrEnum):
     """The instance has newer data than the running primary."""
     UNCOMPARED = "data-uncompared"
     """The instance may have diverged, but the data of the promoted instance could not be read."""
+    OUTDATED = "data-outdated"
+    """The instance is held for a repair, and the node that has taken over from it does not run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +53,7 @@ class DataProblem:
     primary: str = ""
     """The node of the primary with which the instance was compared. Only a promoted one is the source of a copy."""
     newer: str = ""
-    """The node of a stopped instance that is on a later timeline, and so must start first."""
+    """The node of a stopped or unread instance that was the primary later, and so must start first."""
     rival: str = ""
     """The node of another locked or running primary, if the files do not show which of the two was the primary last."""
     lacks_wal: bool = False
@@ -111,7 +113,28 @@ def _problem_of(data: StoredData, others: Sequence[StoredData], promoted: Sequen
     if promoted and may_have_diverged:
         reason = f"{subject} could not be compared with the primary on {format_list(promoted, most=2)}"
         return DataProblem(data, DataDamage.UNCOMPARED, reason, promoted[0])
-    return _alone(data, others)
+    outdated = _outdated(data, others) if is_held and running is None else None
+    return outdated or _alone(data, others)
+
+
+def _outdated(data: StoredData, others: Sequence[StoredData]) -> DataProblem | None:
+    """Another node may have been the primary during the hold. Its files show that, or else the agent's record."""
+    subject = f"{data.database.resource} on {data.node}"
+    for other in sorted(others, key=lambda other: other.lineage.timeline, reverse=True):
+        if compare_copies(other, data).standing is Standing.AHEAD:
+            reason = f"{subject} has older data than {other.node}, which was the primary later"
+            return DataProblem(data, DataDamage.OUTDATED, reason, newer=other.node)
+    # A standby can take over, as in any failover. The end of its hold states what that may lose.
+    if data.is_primary and (node := unread_primary(data, others)):
+        reason = f"{subject} may have older data than {node}, which is recorded as the primary and cannot be read"
+        return DataProblem(data, DataDamage.OUTDATED, reason, newer=node)
+    return None
+
+
+def unread_primary(data: StoredData, stored: Sequence[StoredData]) -> str:
+    """Return another node that the agent has last recorded as the primary, if its files were not read."""
+    read = {other.node for other in stored if other.database == data.database and other.lineage.timeline}
+    return next((node for node in data.database.last_primaries if node != data.node and node not in read), "")
 
 
 def _alone(data: StoredData, others: Sequence[StoredData]) -> DataProblem | None:

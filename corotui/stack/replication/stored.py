@@ -59,6 +59,8 @@ class Database:
     """The file from which PAF writes recovery.conf, up to PostgreSQL 11."""
     has_archive: bool = False
     """True if the agent `pgsql` gives a standby a restore_command."""
+    last_primaries: tuple[str, ...] = ()
+    """The nodes that the agent has last recorded as the primary. A lost one keeps that record."""
 
     @property
     def is_paf(self) -> bool:
@@ -161,7 +163,25 @@ def _database(cib: Cib, name: str, clone: str) -> Database:
         standby_nodes=tuple(node for node, values in cib.attributes.items() if is_true(values.get("standby", ""))),
         recovery_template=parameters.get("recovery_template", f"{settings}/recovery.conf.pcmk"),
         has_archive=bool(parameters.get("restore_command")),
+        last_primaries=recorded_primaries(name, cib),
     )
+
+
+def recorded_primaries(resource: str, cib: Cib) -> tuple[str, ...]:
+    """Both agents keep their record in permanent node attributes, which survive a power cut."""
+    nodes = list(cib.node_names.values())
+    software = traits_of(cib.agents.get(resource, "")).software
+    if software is Software.PAF:
+        scores = {node: cib.promotion_score(resource, node) or 0 for node in nodes}
+        return tuple(node for node in nodes if scores[node] == max(scores.values()) > 0)
+    if software is Software.PGSQL:
+        return tuple(node for node in nodes if data_status(resource, cib, node) == "LATEST")
+    return ()
+
+
+def data_status(resource: str, cib: Cib, node: str) -> str:
+    """Return how the agent `pgsql` has rated a node's data."""
+    return cib.attributes.get(node, {}).get(f"{resource}-data-status", "")
 
 
 async def query_stored(

@@ -10,7 +10,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.stack.replication.stored import DataState, StoredData
+from corotui.stack.replication.stored import DataState, StoredData, data_status, recorded_primaries
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,25 +55,13 @@ def last_primary(resource: str, cib: Cib, stored: Sequence[StoredData]) -> str:
     primaries = [data.node for data in known if data.is_primary and data.lineage.timeline == newest]
     if len(primaries) == 1:
         return primaries[0]
-    # Both agents keep their record in permanent node attributes, which survive a power cut.
-    nodes = list(cib.node_names.values())
-    software = traits_of(cib.agents.get(resource, "")).software
-    candidates = []
-    if software is Software.PAF:
-        scores = {node: cib.promotion_score(resource, node) or 0 for node in nodes}
-        candidates = [node for node in nodes if scores[node] == max(scores.values()) > 0]
-    elif software is Software.PGSQL:
-        candidates = [node for node in nodes if _data_status(resource, cib, node) == "LATEST"]
+    candidates = recorded_primaries(resource, cib)
     return candidates[0] if len(candidates) == 1 else ""
-
-
-def _data_status(resource: str, cib: Cib, node: str) -> str:
-    return cib.attributes.get(node, {}).get(f"{resource}-data-status", "")
 
 
 def _rejection(resource: str, cib: Cib, node: str) -> str:
     software = traits_of(cib.agents.get(resource, "")).software
     has_low_score = software is Software.PAF and (cib.promotion_score(resource, node) or 0) < 0
-    if has_low_score or _data_status(resource, cib, node) == "DISCONNECT":
+    if has_low_score or data_status(resource, cib, node) == "DISCONNECT":
         return f"its agent had found that {node} does not replicate"
     return ""

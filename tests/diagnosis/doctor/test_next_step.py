@@ -24,7 +24,7 @@ from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.next_step import guide
-from corotui.diagnosis.incidents.model import FenceOutcome
+from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
@@ -142,6 +142,21 @@ async def test_hold_is_not_released_while_the_primary_cannot_be_read(scene: Scen
     scene.nodes["node2"].stored = ""
     assert (await scene.guidance()).finding.code == "data-uncompared"
     assert not scenario_of(scene.fixes).removes_constraints
+
+
+@pytest.mark.parametrize("data", ["crashed-primary", "stopped-primary"])
+async def test_former_primary_stays_held_when_its_successor_is_lost(scene: Scene, data: str) -> None:
+    for name in ("node1", "node2"):
+        scene.stop_instance(name)
+    scene.hold()
+    scene.nodes["node1"].stored = OUTPUTS[data]
+    scene.take_offline("node2")
+    remove_from_ring(scene.nodes, "node2")
+    scene.lose("node2")
+    step = await scene.guidance()
+    assert (step.finding.code, step.finding.node, step.remedy.manual_commands) == ("data-outdated", "node1", ())
+    assert not scenario_of(scene.fixes).removes_constraints
+    assert step.finding.remedies[-1].manual_commands, "the operator can still give up the newer data"
 
 
 @pytest.mark.parametrize(("score", "held"), [("1001", ["node1"]), ("1000", [])])
@@ -370,10 +385,13 @@ async def test_repeated_fencing_for_a_resource_is_a_loop(scene: Scene, ages, rea
     fencings = [
         SimpleNamespace(target="node1", outcome=FenceOutcome.SUCCEEDED, at=9000 - age, reason=reason) for age in ages
     ]
-    loops = list(fencing_loops(scene.found.context, [SimpleNamespace(fencings=fencings)], 9000))
+    incident = SimpleNamespace(kind=IncidentKind.FENCED, nodes=("node1",), fencings=fencings, promotions=())
+    loops = list(fencing_loops(scene.found.context, [incident], 9000))
     holds = scenario_of([remedy for loop in loops for remedy in loop.chosen_remedies]).adds_holds
     assert holds == ((RepairHold("pgsql-clone", "node1"),) if is_loop else ())
     assert all(loop.remedies[0].node != "node1" for loop in loops)
+    power_cut = SimpleNamespace(kind=IncidentKind.UNEXPECTED_REBOOT, nodes=("node1",), start=8990, fencings=())
+    assert not list(fencing_loops(scene.found.context, [incident, power_cut], 9000))
 
 
 @pytest.mark.parametrize(

@@ -56,6 +56,7 @@ _CONSEQUENCES = {
     DataDamage.MISSING: "A repair has not finished, or its file system is not mounted.",
     DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
     DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
+    DataDamage.OUTDATED: "It must stay held. Its promotion would lose the writes that only the other node has.",
     DataDamage.UNCOMPARED: "It may have diverged, so it must not rejoin yet.",
 }
 _IF_UNREADABLE = (
@@ -194,7 +195,7 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     why = _WAL_REMOVED if problem.lacks_wal else _CONSEQUENCES[problem.damage]
     if fatal_starts(context.stored, _promoted(context), [data.node]) and not node.facts.pacemaker_running:
         why += f" Do not start Pacemaker on {node.name} yet, because the node would be fenced."
-    if problem.newer:
+    if problem.newer and problem.damage is DataDamage.LOCKED:
         why = f"Do not remove that file, because {problem.newer} was the primary later and must start first."
     elif problem.rival:
         why = f"{problem.rival} was a primary too, and the files do not show which of the two has the newer data."
@@ -205,6 +206,8 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     needs_hold = is_exposed and problem.damage not in (DataDamage.LOCKED, DataDamage.UNCOMPARED)
     if view and resources and needs_hold and not _stuck_resource(view, data):
         remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
+    if view and resources and problem.damage is DataDamage.OUTDATED:
+        remedies = _return_of_newer(context, view, resources[0], problem)
     timeline = f"the instance is on timeline {data.lineage.timeline}"
     return Finding(
         Severity.ERROR,
@@ -215,6 +218,34 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
         evidence=(Evidence(timeline, node.name, "pg_controldata"),) if data.lineage.timeline else (),
         remedies=remedies,
     )
+
+
+def _return_of_newer(
+    context: DiagnosisContext, view: PacemakerView, resource: Resource, problem: DataProblem
+) -> tuple[Remedy, ...]:
+    """Return the steps that bring the last primary back. Once its files can be read, it has findings of its own."""
+    data = problem.data
+    newer = problem.newer
+    if any(other.node == newer and other.lineage.timeline for other in context.stored):
+        return ()
+    starts_at_boot = any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes)
+    manual = "Power it on. If it is on, corotui needs SSH and root there to read its data."
+    first = Remedy(f"bring {newer} back", privileged=False, manual=manual)
+    if starts_at_boot and newer in lost_primaries(view, data.database):
+        first = hold_fix(context, view, resource, newer)
+    commands = [recovery_command(data)] if data.state is DataState.CRASHED else []
+    for hold in _holds(view):
+        if hold.node == data.node and resource in view.members(hold.resource):
+            commands += _release(view, hold).commands
+    node = _node_of(context, data).name
+    last_resort = Remedy(
+        f"continue with the data of {node}",
+        node,
+        risk=Risk.RING,
+        manual=f"Do this only if the data of {newer} is lost for good, or is older. Writes that only it has are lost.",
+        manual_commands=tuple(commands),
+    )
+    return (first, last_resort)
 
 
 def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tuple[Remedy, ...]:
