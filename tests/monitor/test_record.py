@@ -338,3 +338,9 @@ async def test_monitor_keeps_the_losses_of_the_week_but_only_the_lines_of_the_la
     await asyncio.wait([running])
     assert counts[:4] == [0, 1, 0, 0]
     assert [len(ring.stability.past.disturbances) for ring in rings] == [0, 1, 1, 1]
+
+
+def test_token_loss_names_a_node_that_was_reset_and_back_before_it_was_missed() -> None:
+    witness = [RAN, *links(306, [2], "down"), (304.4, LOST), (303.0, formed("1.e", " joined: 2 left: 2"))]
+    (loss,) = of_kind(past_of(node1=witness, node2=[RAN, (305.0, STARTED)]), DisturbanceKind.TOKEN_LOST)
+    assert (loss.nodes, loss.cause) == (("node2",), DisturbanceCause.NO_RESPONSE)

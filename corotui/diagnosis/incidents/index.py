@@ -169,7 +169,8 @@ class EventIndex:
     @cached_property
     def ring_lines(self) -> RingLines:
         """The events as the monitor reads them."""
-        return RingLines(self.events, RingSetup(self.names.by_id, links=frozenset(self.links or {0})))
+        own = (event for event in self.events if event.line.program == "corosync")
+        return RingLines(own, RingSetup(self.names.by_id, links=frozenset(self.links or {0})))
 
     @cached_property
     def token_losses(self) -> list[Disturbance]:

@@ -28,7 +28,8 @@ def infer_trigger(loss: Loss, node: str) -> Trigger:
     if node and loss.token_suspect and loss.signs_of_life(node) and loss.signs_of_life(loss.token_suspect):
         node = loss.token_suspect
     at = min([loss.noticed, *(event.at for event in loss.first_symptoms())])
-    signs = loss.signs_of_life(node) if node else losses
+    # Without a loss, the last lines before a reset are no sign that the node has outlived anything.
+    signs = loss.signs_of_life(node) if node and loss.episode.signals else losses
     has_lost_peers = any(event.kind is not LogKind.QUORUM_LOST for event in signs) and _is_in_time(loss, signs)
     has_lost_peers = has_lost_peers and not _may_have_resumed(loss, node, signs)
     if has_lost_peers and _is_abrupt(loss) and (node or _have_all_run(loss)):

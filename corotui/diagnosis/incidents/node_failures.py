@@ -55,6 +55,7 @@ def episode_failures(
     nodes = list(resets)
     if trigger.kind not in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE):
         nodes += [node for node in lost_nodes if node not in resets]
+    last_lines = {reboot.node: reboot.last_line for reboot in reversed(episode.reboots)}
     failed = frozenset({*episode.failed_resources, trigger.subject})
     for node in nodes:
         failure = NodeFailure(
@@ -63,6 +64,8 @@ def episode_failures(
         own = [fencing.evidence[0] for fencing in fencings if fencing.target == node]
         if own and own[0].kind in BEGINNINGS and trigger.kind in _LOCAL_TRIGGERS:
             failure = replace(failure, noticed=own[0].at, earliest=own[0].at, evidence=(own[0],))
+        if not episode.signals:  # no node has noticed it, and nodes that lose power together die a moment apart
+            failure = replace(failure, earliest=last_lines.get(node))
         failure = replace(failure, earliest=_last_sign_of_service(index, node, failure.earliest))
         if node in resets:
             down_at, proof = resets[node]
@@ -116,8 +119,6 @@ def _last_contact(episode: Episode, trigger: Trigger) -> float | None:
     """Return the earliest time at which the trigger may have affected a node."""
     if episode.last_token is not None:
         return min(trigger.at, episode.last_token)
-    if trigger.kind is TriggerKind.SILENT and trigger.action and not episode.signals:
-        return trigger.at  # the node's last line
     is_dated = trigger.kind not in _UNDATED_TRIGGERS and trigger.evidence[0].kind not in _FENCE_RESULTS
     return trigger.at if is_dated else None
 

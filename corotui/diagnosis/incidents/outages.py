@@ -88,6 +88,8 @@ class _Service:
     handled: dict[str, NodeFailure] = field(default_factory=dict)
     unfenced: dict[str, tuple[_Instance, float]] = field(default_factory=dict)
     """The instances on lost nodes, and when these nodes returned."""
+    leftovers: set[str] = field(default_factory=set)
+    """The nodes on which a reset has left a failed instance. Pacemaker lists it as active until it has stopped."""
 
     @property
     def _is_promotable(self) -> bool:
@@ -108,6 +110,9 @@ class _Service:
             self._initiated(event)
         elif event.kind is LogKind.OPERATION_RESULT and event.ok:
             self._succeeded(event)
+        elif self._is_left_by_reset(event):
+            self.down[event.target] = event
+            self.leftovers.add(event.target)
         elif self.index.is_new_failure(event):
             self._failed(event)
         elif event.kind is LogKind.OPERATION_RESULT and event.action == "probe":
@@ -211,6 +216,8 @@ class _Service:
 
     def _is_known_down(self, placement: LogEvent) -> bool:
         """The scheduler lists a failed instance as active until it has stopped."""
+        if placement.target in self.leftovers:
+            return True
         line = self.down.get(placement.target)
         if line is None:
             return False
@@ -337,6 +344,13 @@ class _Service:
             self._open(TrackedOutage(self.name, node, event.at, None, event.at, [event]), is_extra=is_extra)
         self.down[node] = event
 
+    def _is_left_by_reset(self, failure: LogEvent) -> bool:
+        """True if a probe finds what a reset during the outage has left. That instance has not served since."""
+        outage = self.current or self.suspected
+        if outage is None or failure.action != "probe" or failure.ok is not False or failure.target in self.serving:
+            return False
+        return bool(self.index.reboots_between(outage.noticed, failure.at, failure.target))
+
     def _ended(self, node: str, event: LogEvent, *, proven: float) -> None:
         instance = self.serving.pop(node)
         first = instance.doubt or instance.stop or event
@@ -372,6 +386,7 @@ class _Service:
 
     def _serve(self, event: LogEvent) -> None:
         self.serving[event.target] = _Instance(event)
+        self.leftovers.clear()
         self.down.pop(event.target, None)
         self.failures.pop(event.target, None)
         self.suspected = None

@@ -207,3 +207,22 @@ def test_service_is_down_after_a_power_cut_of_all_nodes_wherever_it_ran(rebooted
     130 a controld Result of start operation for vip on a: ok
     """
     assert [downtime.at_least for downtime in outages(lines, LOGS_CONTINUE)] == pytest.approx(seconds)
+
+
+def test_crashed_instances_that_probes_find_after_a_power_cut_do_not_shorten_the_outage() -> None:
+    lines = """
+    80 b corosync [KNET  ] link: host: 1 link: 0 is down
+    100 abc kernel Linux version 6.1.0
+    123 b schedulerd Actions: Promote pg:0 ( Stopped -> Promoted a )
+    125 b controld Result of probe operation for pg on b: error
+    125.1 a controld Result of probe operation for pg on a: promoted (failed)
+    125.2 b schedulerd Actions: Promote pg:0 ( Stopped -> Promoted a )
+    125.3 b schedulerd Actions: Recover pg:0 ( Promoted a )
+    126 a controld Result of demote operation for pg on a: ok
+    129 a controld Requesting local execution of promote operation for pg on a
+    130 a controld Result of promote operation for pg on a: ok
+    """
+    logs = log_set("0 abc corosync [TOTEM ] A new membership (1.12) was formed. Members", PROMOTED_ON_A, lines)
+    incident = analyse(logs).incidents[0]
+    assert incident.trigger.kind is TriggerKind.SILENT
+    assert [downtime.at_least for downtime in incident.downtimes] == pytest.approx([30])
