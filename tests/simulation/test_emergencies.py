@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from xml.etree import ElementTree as ET
 
 import pytest
 
+from corotui.stack.pacemaker.holds import RepairHold
 from tests.support.cibs import element, primitive
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.driver import KILLED, SINGLE, Start
-from tests.support.simulation.emergencies import Emergency, cause_emergency, run_emergency
+from tests.support.simulation.emergencies import FAULTS, Emergency, cause_emergency, run_emergency
 from tests.support.simulation.layouts import LAYOUTS
-from tests.support.simulation.node import PACEMAKER
+from tests.support.simulation.node import COROSYNC, PACEMAKER
+from tests.support.simulation.programs import Job, run_on_member
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.root
@@ -174,3 +177,31 @@ def test_each_dead_node_has_its_own_step_although_a_stop_of_the_survivors_is_wai
 )
 def test_start_names_the_risk_that_an_absent_node_was_promoted_last(name: str) -> None:
     assert follow_safely(name).cluster.hosts("db")
+
+
+def hold_then_lose_primary(emergency: Emergency, held: str, primary: str) -> None:
+    cluster = emergency.cluster
+    hold = ET.tostring(RepairHold("db-clone", held).to_xml(), encoding="unicode")
+    run_on_member(cluster, "cibadmin", "--create", "--scope=constraints", "--xml-text", hold)
+    cluster.clock.advance(60)
+    Job(cluster, cluster.nodes[held], [("start", COROSYNC), ("start", PACEMAKER)])
+    cluster.clock.advance(60)
+    cluster.disturbed("the primary dies")
+    FAULTS["dies"](cluster, [cluster.nodes[primary]])
+    cluster.clock.advance(60)
+
+
+def test_held_former_primary_is_not_promoted_after_its_successor_has_died(tmp_path) -> None:
+    emergency = cause_emergency("pair/crashes:node1", tmp_path)
+    hold_then_lose_primary(emergency, "node1", "node2")
+    emergency.follow_doctor()
+    assert (emergency.ending, emergency.violations) == ("down, next: data-outdated", [])
+
+
+def test_end_of_a_standbys_hold_needs_the_flag_for_the_data_if_the_primary_has_died(tmp_path) -> None:
+    emergency = cause_emergency("pair/stopped:node2", tmp_path)
+    hold_then_lose_primary(emergency, "node2", "node1")
+    emergency.workstation.run("doctor", "--fix", "next", "--yes", accepts=True)
+    emergency.cluster.clock.advance(60)
+    release = emergency.workstation.run("doctor", "--fix", "repair-hold", "--yes")
+    assert [code for document in release.documents for code in document.get("codes", ())] == ["data-loss"]
