@@ -153,11 +153,12 @@ class MemberTracker:
         """True if the node's daemon may have restarted since it reported the tracked membership.
 
         That is the case if it reports another membership, and it either exited or has an unchanged count of
-        memberships.
+        memberships. That count can be read too early, but only the old daemon can have lost the token.
         """
         if self.ring is not None and view.ring_id == self.ring.ring_id:
             return False
-        return view.name in self._exited or self._rings_since(view) == 0
+        has_same_count = self._rings_since(view) == 0 and not self._token_was_lost([view.name], [view])
+        return view.name in self._exited or has_same_count
 
     def _followed(self, parts: Sequence[Partition]) -> Partition | None:
         """Choose the membership to track. In a tie, prefer the partition that continues the current membership."""

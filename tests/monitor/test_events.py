@@ -191,6 +191,13 @@ def test_outdated_membership_reported_by_a_node_does_not_emit_rejoin_event_for_l
     assert outlines(events) == ["node-lost node3"]
 
 
+def test_side_with_quorum_is_followed_although_its_count_of_memberships_was_read_too_early() -> None:
+    whole = ring(*(replace(node_view(name), rings_formed=2) for name in EXPECTED))
+    kept = [replace(node_view(name, REST, ring_id="1.d", token_losses=1), rings_formed=2) for name in REST]
+    alone = replace(node_view("node3", ("node3",), ring_id="3.d", token_losses=1), quorate=False, rings_formed=3)
+    assert outlines(between(whole, ring(*kept, alone))) == ["cluster-split node3"]
+
+
 def test_link_failure_between_all_nodes_emits_one_event() -> None:
     ends = [(1, 3), (3, 1), (2, 3), (3, 2), (1, 2), (2, 1)]  # after the fourth, only node3 appears to be affected
     seen = [(0.0, HEALTHY)]

@@ -209,8 +209,9 @@ def test_journal_replay_reports_restart_as_leave_and_join(size: int) -> None:
         assert ring.members == cluster.names
 
 
+@pytest.mark.parametrize("erased", ["", "node2"])
 @pytest.mark.parametrize("size", SIZES)
-def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: int) -> None:
+def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: int, erased: str) -> None:
     cluster = Cluster.of(size)
     ids = " ".join(name[-1] for name in cluster.names)
     journals = {}
@@ -227,6 +228,7 @@ def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: in
         journals[name] = [
             LoggedLine(at, name, text, "systemd" if at < 52 else "corosync") for at, text in texts.items()
         ]
+    journals[erased] = []
     events, ring = replay(cluster.ring(cluster.healthy()), journals, cluster.expected, until=100.0)
     assert {event.kind for event in events} <= {EventKind.COROSYNC_STARTED, EventKind.NODE_JOINED}
     assert events[-1].fields.quorate

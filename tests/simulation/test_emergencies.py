@@ -201,7 +201,7 @@ def test_held_former_primary_is_not_promoted_after_its_successor_has_died(tmp_pa
 def test_end_of_a_standbys_hold_needs_the_flag_for_the_data_if_the_primary_has_died(tmp_path) -> None:
     emergency = cause_emergency("pair/stopped:node2", tmp_path)
     hold_then_lose_primary(emergency, "node2", "node1")
-    emergency.workstation.run("doctor", "--fix", "next", "--yes", accepts=True)
+    emergency.workstation.run("doctor", "--fix", "quorum-unknown", "--yes", accepts=True)
     emergency.cluster.clock.advance(60)
     release = emergency.workstation.run("doctor", "--fix", "repair-hold", "--yes")
     assert [code for document in release.documents for code in document.get("codes", ())] == ["data-loss"]

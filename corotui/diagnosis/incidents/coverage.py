@@ -40,14 +40,18 @@ class LogCoverage:
         for event in events:
             if topic := _TOPICS.get(event.line.program):
                 topics[event.node, event.line.source].add(topic)
-        periods: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
+        files: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
+        journals: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
         for logs in nodes:
             for name, first, last in _reliable_sources(logs):
                 period = (first - clocks.at(logs.node, first), last - clocks.at(logs.node, last))
                 # A journal that corotui has read itself includes every program. A file may have been filtered.
                 for topic in Topic if name == JOURNAL else topics[logs.node, name]:
-                    periods[logs.node, topic].append(period)
-        self._periods = {key: _merged(found) for key, found in periods.items()}
+                    (journals if name == JOURNAL else files)[logs.node, topic].append(period)
+        self._periods = {}
+        for key in {*files, *journals}:
+            # A journal does not continue a file. It may have been erased in between.
+            self._periods[key] = _merged((*_merged(files[key], _ROTATION), *journals[key]), 0.0)
         for key, hole in _holes(events):
             self._periods[key] = _without(self._periods.get(key, []), hole)
 
@@ -97,10 +101,10 @@ def _reliable_sources(logs: NodeLogs) -> Iterator[tuple[str, float, float]]:
             yield source.name, source.first, source.last
 
 
-def _merged(periods: Iterable[_Period]) -> list[_Period]:
+def _merged(periods: Iterable[_Period], gap: float) -> list[_Period]:
     merged: list[_Period] = []
     for first, last in sorted(periods):
-        if merged and first <= merged[-1][1] + _ROTATION:
+        if merged and first <= merged[-1][1] + gap:
             merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
         else:
             merged.append((first, last))

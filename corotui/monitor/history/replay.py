@@ -79,7 +79,7 @@ def replay(
     for group in _groups(steps):
         if _have_all_died(views, ahead_of):
             # The members are not compared with those before, or the first node to start would seem to be cut off.
-            views = {name: _stopped(view) for name, view in views.items()}
+            views = {name: replace(_stopped(view), reachable=bool(ahead_of.get(name))) for name, view in views.items()}
             tracker = ChangeTracker()
             tracker.update(merge_views(tuple(views.values()), expected), 0.0)
         for step in group:
@@ -94,16 +94,16 @@ def replay(
         ring = merge_views(tuple(views.values()), expected)
         events += tracker.update(ring, phases[-1][0].at)
     # A node without a journal is treated as unreachable only for the replay, so that is not a real event.
-    events = [event for event in events if event.node in journals or event.kind is not EventKind.NODE_UNREACHABLE]
+    events = [event for event in events if event.kind is not EventKind.NODE_UNREACHABLE]
     return tuple(
         replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(_without_lost_links(events))
     ), ring
 
 
 def _have_all_died(views: Mapping[str, NodeView], ahead_of: Mapping[str, Sequence[_Step]]) -> bool:
-    """True if the next step of every running node is a start, as after a power cut."""
-    running = [steps for name, steps in ahead_of.items() if name in views and views[name].running]
-    return len(running) > 1 and all(steps and _is_start(steps[0].events[0]) for steps in running)
+    """True if the next step of every running node is a start, as after a power cut. A survivor would have a step."""
+    running = [steps for name, steps in ahead_of.items() if steps and name in views and views[name].running]
+    return bool(running) and all(_is_start(steps[0].events[0]) for steps in running)
 
 
 def _stopped(view: NodeView) -> NodeView:

@@ -173,7 +173,13 @@ def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...
     known = tuple(replace(view, reachable=view.reachable and view.name not in not_reported) for view in before.nodes)
     tracker = ChangeTracker()
     tracker.update(replace(before, nodes=known), at)
-    return tuple(map(as_inferred, tracker.update(after, at)))
+    events = []
+    for event in tracker.update(after, at):
+        if event.kind is EventKind.LINK_UP:  # when it went down is unknown
+            events.append(replace(event, fields=replace(event.fields, seconds=None)))
+        else:
+            events.append(event)
+    return tuple(map(as_inferred, events))
 
 
 def as_inferred(event: RingEvent) -> RingEvent:

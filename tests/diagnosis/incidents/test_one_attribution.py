@@ -11,6 +11,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.live import seconds_ahead
 from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
+from corotui.stack.logs.model import LogSource
 from tests.support.fencing_logs import NOT_FENCED
 from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past
@@ -90,3 +91,13 @@ def test_failed_fencing_does_not_swallow_a_later_outage(node: str, aftermath: st
     """
     kinds = [incident.kind for incident in analyse(log_set(NOT_FENCED, aftermath, later)).incidents]
     assert kinds == [IncidentKind.FENCING_FAILED, IncidentKind.RESOURCE_FAILED]
+
+
+def test_node_whose_journal_was_erased_is_not_taken_for_dead() -> None:
+    logs = log_set("\n".join(PAUSED_B.splitlines()[:3]))
+    sources = (LogSource("corosync.log", START - 200, START - 50), LogSource("journal", START + 60, START + 90))
+    earlier = log_set("-50 b corosync [TOTEM ] A new membership (1.a) was formed. Members").events[0]
+    earlier = replace(earlier, line=replace(earlier.line, source="corosync.log"))
+    nodes = tuple(replace(node, sources=sources) if node.node == "b" else node for node in logs.nodes)
+    (incident,) = analyse(replace(logs, events=(*logs.events, earlier), nodes=nodes)).incidents
+    assert incident.trigger.kind is TriggerKind.UNREACHABLE

@@ -114,7 +114,8 @@ class _Fault:
         """True if a larger partition with an intact log has lost the node. Of two equal ones, neither is absent."""
         for witness, state in self._departures(node):
             own = [other for other in self.past.observations[node] if other.at <= state.at + _TOLERANCE][-1]
-            is_smaller = len(own.members) < len(state.members) or witness in own.members
+            # A node that is paused, or that waits for a quorum device, still reports the old members.
+            is_smaller = state.is_quorate if witness in own.members else len(own.members) < len(state.members)
             if is_smaller and self._has_evidence(witness):
                 return True
         return False

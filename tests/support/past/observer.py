@@ -11,10 +11,10 @@ from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 
 _LOG = "/var/tmp/observer.log"
-_SILENCE = 3.0  # seconds without a tick after which a node was off
 _INSTALL = rf"""
 cat >/usr/local/bin/observer <<'END'
 exec >>{_LOG}
+echo "$EPOCHREALTIME boot"
 while :; do
     stdbuf -oL corosync-quorumtool -m -i 2>/dev/null | while read -r first second third _; do
         case $first in
@@ -75,9 +75,9 @@ def _states(text: str) -> tuple[State, ...]:
     states = [State(lines[0][0])]
     ticked = lines[0][0]
     for at, kind, words in lines:
-        if at - ticked > _SILENCE:
+        if kind == "boot":
             states.append(State(ticked))
-            ticked = at
+            continue
         last = states[-1]
         if kind == "tick":
             ticked = at
