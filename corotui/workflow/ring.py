@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
@@ -49,6 +50,7 @@ from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
 _FIRST_SERVICES = 3.0  # seconds for which the logs of a gap wait for the first state of the services
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
+_COLLECTION = 120.0  # seconds between two garbage collections
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
 
@@ -158,12 +160,17 @@ class WatchedRing(Operations):
         finish, whether that runs in this process or in another.
         """
         live = LiveLogEvents(self.log_events, record=record)
+        collect_at = time.monotonic() + _COLLECTION
         async with (
             aclosing(self._restarting_changes(interval, record=record)) as observed,
             aclosing(live.added_to(observed, longest_pause(interval))) as changes,
         ):
             async for change in changes:
                 yield change
+                # With the threshold in `__main__.py`, the cycles that each diagnosis leaves would stay for days.
+                if time.monotonic() > collect_at:
+                    gc.collect()
+                    collect_at = time.monotonic() + _COLLECTION
 
     async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
         tracker = ChangeTracker(patient=True, interval=interval)
