@@ -28,6 +28,14 @@ def format_list(items: Sequence[str], *, most: int | None = None) -> str:
     return f"{', '.join(items[:-1])} and {items[-1]}"
 
 
+def format_link(link: int | None, ends: Sequence[str]) -> str:
+    """Return a phrase such as "link 0 to node3"."""
+    links = "all links" if link is None else f"link {link}"
+    if not ends:
+        return links
+    return f"{links} {'to' if len(ends) == 1 else 'between'} {format_list(ends, most=3)}"
+
+
 def format_node_names(names: Sequence[str], node_count: int) -> str:
     """Summarize a subset of a cluster's `node_count` nodes as "all", a single name, or a count such as "3 nodes"."""
     if len(names) == node_count and node_count > 1:

@@ -344,3 +344,8 @@ def test_token_loss_names_a_node_that_was_reset_and_back_before_it_was_missed() 
     witness = [RAN, *links(306, [2], "down"), (304.4, LOST), (303.0, formed("1.e", " joined: 2 left: 2"))]
     (loss,) = of_kind(past_of(node1=witness, node2=[RAN, (305.0, STARTED)]), DisturbanceKind.TOKEN_LOST)
     assert (loss.nodes, loss.cause) == (("node2",), DisturbanceCause.NO_RESPONSE)
+
+
+def test_token_loss_counts_once_although_one_log_lacks_the_membership_before_it() -> None:
+    past = past_of(node1=[RAN, (500.0, formed("1.e")), (304.4, LOST)], node2=[RAN, (303.6, LOST)])
+    assert len(of_kind(past, DisturbanceKind.TOKEN_LOST)) == 1

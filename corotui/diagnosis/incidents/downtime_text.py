@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_link, format_list
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
-from corotui.monitor.stability.text import describe_link
 from corotui.stack.logs.kinds import LogKind
 
 _ROUNDING = 1.0  # seconds that a lower bound loses if the timestamps have no fractions
@@ -98,7 +97,7 @@ def _time_after(start: float, at: float) -> str:
 
 def link_failures_text(failures: LinkFailures) -> str:
     """Describe the failures of one link, such as "Link 1 to node2 failed 6 times in 38 min 0 s"."""
-    link = "Link" + describe_link(failures.link, failures.ends).removeprefix("link")
+    link = "Link" + format_link(failures.link, failures.ends).removeprefix("link")
     when = f"at {format_datetime(failures.first)}"
     if failures.count > 1:
         period = format_seconds(failures.last - failures.first)

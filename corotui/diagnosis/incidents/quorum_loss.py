@@ -69,6 +69,10 @@ def _without_quorum(index: EventIndex, episode: Episode, loss: LogEvent, failure
     if covered_until < end.at - _TOLERANCE or (is_rejoin and covered_until < end.at):
         certain_until = min(certain_until, max(covered_until, loss.at))
     is_recovered = end.kind is LogKind.QUORUM_GAINED or is_rejoin
+    if not is_recovered and (end.node != node or end.kind in (LogKind.BOOT, LogKind.COROSYNC_STARTED)):
+        # It was down by then, but is known to have run only until its last line.
+        lines = [event for event in index.between(loss.at, end.at, node) if event.line.boot == loss.line.boot]
+        certain_until = min(certain_until, max((event.at for event in lines if event.at < end.at), default=loss.at))
     return replace(
         unknown,
         end=end.at,

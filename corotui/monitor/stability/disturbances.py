@@ -82,7 +82,8 @@ def _is_same_loss(lines: RingLines, first: LogEvent, other: LogEvent) -> bool:
     """A membership loses its token at most once. Its ID is more reliable than the clocks, but may not be logged."""
     lost = [lines.before(LogKind.MEMBERSHIP, event) for event in (first, other)]
     formed = [lines.after(LogKind.MEMBERSHIP, event) for event in (first, other)]
-    if lost[0] and lost[1] and lost[0].ring:
+    # A new membership cannot form and lose its token that soon, so one of the logs then lacks a line.
+    if lost[0] and lost[1] and lost[0].ring and other.at - first.at >= lines.timeout(first.at):
         return lost[0].ring == lost[1].ring and other.at - first.at < _SAME_RING
     if formed[0] and formed[1] and formed[0].ring and formed[0].ring == formed[1].ring:
         return True

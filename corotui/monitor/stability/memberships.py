@@ -6,8 +6,8 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from operator import attrgetter
+from typing import TYPE_CHECKING
 
-from corotui.monitor.stability.coverage import Restart
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.model import (
     Disturbance,
@@ -19,6 +19,9 @@ from corotui.monitor.stability.model import (
     united,
 )
 from corotui.stack.logs.kinds import LogKind
+
+if TYPE_CHECKING:
+    from corotui.monitor.stability.coverage import Restart
 
 _SAME_CHANGE = 1.0  # seconds from a new membership until its quorum is logged
 _SERIES_GAP = 60.0  # seconds between two memberships of one series

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_list
+from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_link, format_list
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.flapping import common_ends
@@ -152,15 +152,7 @@ def describe_cause(item: Disturbance) -> str:
 
 
 def describe_links(item: Disturbance | FlappingLink) -> str:
-    return describe_link(item.link, item.nodes)
-
-
-def describe_link(link: int | None, ends: Sequence[str]) -> str:
-    """Return a phrase such as "link 0 to node3"."""
-    links = "all links" if link is None else f"link {link}"
-    if not ends:
-        return links
-    return f"{links} {'to' if len(ends) == 1 else 'between'} {format_list(ends, most=3)}"
+    return format_link(item.link, item.nodes)
 
 
 def describe_disturbance(item: Disturbance) -> Wording:

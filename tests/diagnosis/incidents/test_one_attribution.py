@@ -9,10 +9,10 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.live import seconds_ahead
-from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.model import DowntimeEnding, DowntimeKind, IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.model import LogSource
-from tests.support.fencing_logs import NOT_FENCED
+from tests.support.fencing_logs import ISOLATED, NOT_FENCED
 from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past
 from tests.support.stability import series
@@ -101,3 +101,9 @@ def test_node_whose_journal_was_erased_is_not_taken_for_dead() -> None:
     nodes = tuple(replace(node, sources=sources) if node.node == "b" else node for node in logs.nodes)
     (incident,) = analyse(replace(logs, events=(*logs.events, earlier), nodes=nodes)).incidents
     assert incident.trigger.kind is TriggerKind.UNREACHABLE
+
+
+def test_time_without_quorum_before_a_reset_is_certain_only_until_the_last_line() -> None:
+    (downtime,) = (item for item in only_incident(ISOLATED).downtimes if item.kind is DowntimeKind.QUORUM)
+    assert (downtime.ending, downtime.at_least) == (DowntimeEnding.NODE_DOWN, 0)
+    assert downtime.at_most > 1
