@@ -21,6 +21,7 @@ from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentRe
 from corotui.diagnosis.incidents.presentation import (
     LINK_FAILURES,
     ROLE_LABELS,
+    are_links_graver,
     link_sentences,
     period_text,
     silence_notes,
@@ -151,6 +152,8 @@ def _short_answer(report: IncidentReport, selected: Incident, args: argparse.Nam
     if omitted:
         explanation.append(f"  ({format_count(omitted, 'more statement')}; use -v)")
     notes = [sentence.text for sentence in link_sentences(report)[:1]]
+    if are_links_graver(report, selected) and args.incident is None and args.at is None:
+        explanation = [*textwrap.wrap(redact(notes.pop()), _width()), "", *explanation]
     if incomplete := [logs.node for logs in report.nodes if logs.gaps or not logs.sources]:
         notes.append(f"-v shows what is missing or assumed in the logs of {format_list(incomplete, most=2)}.")
     room = _MAX_LISTED if args.planned else _SCREEN - len(explanation) - len(notes) - 3

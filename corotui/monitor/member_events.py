@@ -235,10 +235,14 @@ class MemberTracker:
         missing = set(old.members) - set(ring.members)
         added = set(ring.members) - set(old.members)
         token_lost = self._token_was_lost(ring.members, usable)
+        if not old.quorate and not token_lost and missing == set(old.members):
+            # Other nodes have formed their own membership, as when all start. A node that stayed alone has not left.
+            missing -= {view.name for view in usable if view.ring_id == old.ring_id}
         cut_off = missing & self._partitioned(old, ring, usable, token_lost=token_lost)
+        is_abrupt = token_lost or bool(cut_off and missing - cut_off - self._exited)
         groups = {
             EventKind.CLUSTER_SPLIT: cut_off,
-            EventKind.NODE_LOST if token_lost else EventKind.NODE_LEFT: missing - cut_off,
+            EventKind.NODE_LOST if is_abrupt else EventKind.NODE_LEFT: missing - cut_off,
             EventKind.CLUSTER_MERGED: added & self._cut_off,
             EventKind.NODE_JOINED: added - self._cut_off,
         }

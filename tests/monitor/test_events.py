@@ -454,3 +454,12 @@ def test_incomplete_cmap_output_is_not_reported_as_a_reload() -> None:
     complete = {"totem.version": "2", "totem.token": "1000", "quorum.provider": "corosync_votequorum"}
     partial = {"quorum.provider": "corosync_votequorum"}
     assert watched(*enumerate(all_nodes(settings=settings) for settings in (complete, partial, complete))) == []
+
+
+def test_node_that_starts_alone_has_not_left_when_the_others_find_each_other_first() -> None:
+    def alone(name: str) -> NodeView:
+        return replace(node_view(name, (name,), ring_id=f"{name[-1]}.1b"), quorate=False)
+
+    pair = [node_view(name, ("node2", "node3"), ring_id="2.1f") for name in ("node2", "node3")]
+    events = between(ring(*map(alone, EXPECTED)), ring(alone("node1"), *pair))
+    assert [event.kind for event in events] == [EventKind.NODE_JOINED]

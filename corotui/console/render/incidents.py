@@ -11,7 +11,13 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleN
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
-from corotui.diagnosis.incidents.presentation import ROLE_LABELS, link_sentences, quoted_lines, timeline_nodes
+from corotui.diagnosis.incidents.presentation import (
+    ROLE_LABELS,
+    are_links_graver,
+    link_sentences,
+    quoted_lines,
+    timeline_nodes,
+)
 from corotui.diagnosis.incidents.time_text import format_tenths
 from corotui.stack.logs.model import LogEvent
 
@@ -33,18 +39,27 @@ def render_incident(report: IncidentReport, incident: Incident, context: RenderC
     if context.width > context.measure + 40 and len(report.incidents) > 1:
         summary = _beside(summary, _listing(report, incident, context.width - context.measure - 3), context.measure)
     timeline = [row for entry in incident.timeline for row in _entry(entry, incident, report.node_names, context)]
-    return sections(
-        summary, [Row(timeline_heading(incident, context.width)), *timeline], render_coverage(report, context)
-    )
+    page = sections(summary, [Row(timeline_heading(incident, context.width)), *timeline])
+    if are_links_graver(report, incident):
+        return sections(_links(report, context), page, _logs_read(report, context))
+    return sections(page, render_coverage(report, context))
 
 
 def render_coverage(report: IncidentReport, context: RenderContext) -> list[Row]:
     """Return the link failures outside the incidents, and the logs that were read or are missing."""
+    return sections(_links(report, context), _logs_read(report, context))
+
+
+def _links(report: IncidentReport, context: RenderContext) -> list[Row]:
+    return _statements("Links", link_sentences(report), context)
+
+
+def _logs_read(report: IncidentReport, context: RenderContext) -> list[Row]:
     rows = []
     for number, sentence in enumerate(coverage_text(report)):
         first = StyledLine(("" if number else LOGS_READ, "context")).pad(_LABEL_WIDTH)
         rows += context.text(sentence, first=first, style="context")
-    return sections(_statements("Links", link_sentences(report), context), item(LOGS_READ, rows))
+    return item(LOGS_READ, rows)
 
 
 def timeline_heading(incident: Incident, width: int) -> StyledLine:

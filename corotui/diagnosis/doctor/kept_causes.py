@@ -137,6 +137,8 @@ def _with_cause(incident: Incident, causes: Sequence[KeptCause]) -> Incident:
         subjects = subjects_on(incident.nodes, Part.MEMBERSHIP)
     if part is Part.MEMBERSHIP:  # a fencing stops the node's daemons itself
         causes = [cause for cause in causes if all(cause.at < fencing.at for fencing in incident.fencings)]
+    if not incident.has_failed_to_restart:  # only then does this finding say more than the logs do
+        causes = [cause for cause in causes if cause.code != "daemon-stopped"]
     fitting = [cause for cause in causes if _explains(cause, subjects)]
     if not fitting:
         return incident
@@ -151,7 +153,7 @@ def _with_cause(incident: Incident, causes: Sequence[KeptCause]) -> Incident:
 
 def _explains(cause: KeptCause, subjects: tuple[Subject, ...]) -> bool:
     part = part_of(cause.code)
-    if part in _ONLY_SYMPTOMS or cause.code == "daemon-stopped":
+    if part in _ONLY_SYMPTOMS:
         return False
     finding = Finding(Severity.ERROR, cause.code, cause.title, about=subjects_on(cause.nodes or ("",), part))
     is_same_part = part is subjects[0].part and not set(finding.about).isdisjoint(subjects)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.commands import is_unit_stop
 from corotui.diagnosis.incidents.coverage import Topic
 from corotui.diagnosis.incidents.episodes import Episode
@@ -183,7 +184,7 @@ def _for_links(index: EventIndex, trigger: Trigger, events: list[LogEvent]) -> I
     ]
     links = sorted({event.link or 0 for event in failed})
     if len(links) > 1:
-        numbers = ", ".join(map(str, links))
+        numbers = format_list(list(map(str, links)))
         yield Prevention(PreventionKind.SEPARATE_LINKS, trigger.node, detail=numbers, evidence=tuple(failed))
         return
     if index.links != {0}:

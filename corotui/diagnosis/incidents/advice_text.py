@@ -14,7 +14,7 @@ _PREVENTION = {
         "Only link 0 appears in the logs. Add a second link on a separate network with `corotui link add NETWORK`."
     ),
     PreventionKind.SEPARATE_LINKS: (
-        "The links {detail} failed together. Make sure that they share no interface, switch or firewall rule."
+        "Links {detail} failed together. Make sure that they share no interface, switch or firewall rule."
     ),
     PreventionKind.CHECK_INTERFACE: "Check the cable, switch port, driver and firmware of {subject} on {node}.",
     PreventionKind.CHECK_KEYS: "Run `corotui doctor` to compare the authkey and the crypto settings of the nodes.",

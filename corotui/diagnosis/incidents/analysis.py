@@ -279,9 +279,11 @@ def _orderly_kind(trigger: Trigger) -> IncidentKind:
     return IncidentKind.DAEMON_STOPPED if trigger.subject else IncidentKind.ORDERLY_REBOOT
 
 
-def _failed_starts(index: EventIndex, episode: Episode) -> list[str]:
-    """Return the nodes on which a daemon was started again after an orderly stop, and failed."""
-    nodes = []
+def _failed_starts(index: EventIndex, draft: _Draft) -> list[str]:
+    """Return the nodes on which a daemon was started again after an orderly stop, and failed or was skipped."""
+    episode = draft.episode
+    skipped = index.find((LogKind.COROSYNC_SKIPPED,), episode.first, draft.reacted)
+    nodes = [event.node for event in skipped if event.node in episode.nodes]
     for crash in episode.of(Signal.CRASH):
         job = index.latest((LogKind.COROSYNC_STOPPING, LogKind.PACEMAKER_STOPPING), crash.node, crash.at)
         if job is None or crash.kind not in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED):
@@ -318,7 +320,7 @@ def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tup
         (IncidentKind.FENCED, [fencing.target for fencing in succeeded]),
         (IncidentKind.FENCING_FAILED, [item.target for item in fencings if item.outcome is FenceOutcome.FAILED]),
         (IncidentKind.UNEXPECTED_REBOOT, [reboot.node for reboot in episode.reboots if reboot.orderly is False]),
-        (IncidentKind.DAEMON_FAILED, _failed_starts(index, episode) if is_orderly else []),
+        (IncidentKind.DAEMON_FAILED, _failed_starts(index, draft) if is_orderly else []),
         (_orderly_kind(trigger), stopped if is_orderly else []),
         (IncidentKind.FENCING_DECIDED, [item.target for item in fencings if trigger.kind is TriggerKind.ADMINISTRATOR]),
         (IncidentKind.DAEMON_STOPPED, stopped if is_unexplained_stop else []),

@@ -43,7 +43,7 @@ def find_changes(index: EventIndex) -> list[LoggedChange]:
             changes.append(replace(change, during_corotui=True))
     begins = [event for event in index.find((LogKind.COROTUI_CHANGE,)) if event.action == "begin"]
     own = [_change(LoggedChangeKind.COROTUI, event, "", node="") for event in begins]
-    return _with_next_starts(index, _without_copies(sorted((*changes, *own), key=TIME)))
+    return _with_next_starts(index, _without_copies(index, sorted((*changes, *own), key=TIME)))
 
 
 def _with_next_starts(index: EventIndex, changes: Sequence[LoggedChange]) -> list[LoggedChange]:
@@ -195,14 +195,22 @@ def _update(index: EventIndex, diff: Sequence[LogEvent], completion: LogEvent | 
         )
 
 
-def _without_copies(changes: Sequence[LoggedChange]) -> list[LoggedChange]:
+def _without_copies(index: EventIndex, changes: Sequence[LoggedChange]) -> list[LoggedChange]:
     """Keep one copy of each change that several nodes or several logs have recorded."""
     kept = []
     latest: dict[tuple[object, ...], float] = {}
     for change in changes:
         node = "" if change.kind is LoggedChangeKind.CONFIGURATION else change.node
         key = (change.kind, node, change.subject, change.detail, change.user)
-        if key not in latest or change.at - latest[key] > _SAME_CHANGE:
+        is_copy = key in latest and (change.at - latest[key] <= _SAME_CHANGE or _is_catching_up(index, change))
+        if not is_copy:
             kept.append(change)
         latest[key] = change.at
     return kept
+
+
+def _is_catching_up(index: EventIndex, change: LoggedChange) -> bool:
+    """A node that rejoins logs the updates that it has missed, without a client."""
+    if change.kind is not LoggedChangeKind.CONFIGURATION or change.client:
+        return False
+    return bool(index.joins(change.at - _BOOTING, change.at))

@@ -61,6 +61,7 @@ QUIET = 10.0
 _UNRESOLVED = 1200.0  # Pacemaker retries a failed fencing after its recheck interval of 15 minutes
 _UNTIL_NOTICED = 120.0  # an upper bound for the token and consensus timeouts together
 _UNTIL_RESPAWNED = 30.0
+_UNTIL_PROBED = 300.0  # seconds from a boot until Pacemaker has probed its resources
 _FENCE_TIMEOUT = 144.0  # stonith_admin's default, and the fencer's margin of 20 %
 _LONGEST_ISOLATION = 86400.0
 _MAX_COMPARED = 100  # the number of an episode's latest signals that are compared with a failure
@@ -143,10 +144,26 @@ def find_episodes(index: EventIndex) -> list[Episode]:
     sweep = _Sweep(index)
     for event in index.events:
         sweep.add(event)
-    episodes = sweep.episodes
+    episodes = [episode for episode in sweep.episodes if not _is_cleanup_after_reset(index, episode)]
     for reboot in index.reboots:
         _add_reboot(index, episodes, reboot)
     return sorted(episodes, key=lambda episode: episode.first)
+
+
+def _is_cleanup_after_reset(index: EventIndex, episode: Episode) -> bool:
+    """True if Pacemaker only recovered what a reset had left behind: each resource's first start then succeeded."""
+    for signal, event in episode.signals:
+        if signal is not Signal.RESOURCE or event.action not in ("probe", "recover"):
+            return False
+        boots = index.reboots_between(event.at - _UNTIL_PROBED, event.at, event.target)
+        if not boots or boots[-1].orderly is not False:
+            return False
+        results = index.find((LogKind.OPERATION_RESULT,), boots[-1].at, event.at + _UNTIL_PROBED)
+        starts = [item for item in results if (item.action, item.resource) == ("start", event.resource)]
+        first = next((start for start in starts if start.target == event.target), None)
+        if first is None or not first.ok or first.at < event.at:
+            return False
+    return True
 
 
 def _signal(index: EventIndex, event: LogEvent) -> Signal | None:

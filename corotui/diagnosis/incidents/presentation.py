@@ -41,6 +41,12 @@ def link_sentences(report: IncidentReport) -> list[Sentence]:
     return sentences
 
 
+def are_links_graver(report: IncidentReport, incident: Incident) -> bool:
+    """True if a link has failed, and all incidents are orderly stops. The link then comes first."""
+    has_failure = any(not failures.is_test for failures in report.link_failures)
+    return has_failure and all(other.is_orderly for other in (incident, *report.incidents))
+
+
 def quoted_lines(events: Iterable[LogEvent]) -> Iterator[tuple[str, str]]:
     """Yield the location and the text of each event's log line. The time is that of the node's own clock."""
     for event in events:

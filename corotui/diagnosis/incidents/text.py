@@ -291,6 +291,10 @@ def _other_failure_text(incident: Incident) -> str:
     """Return a sentence about the failure that preceded a failed stop, or that followed the trigger."""
     trigger = incident.trigger
     if incident.has_failed_to_restart:
+        for entry in incident.timeline:
+            if entry.event.kind is LogKind.COROSYNC_SKIPPED:
+                condition = excerpt(entry.event.detail, _MAX_SHORT_CAUSE) or "a condition of the unit"
+                return f"systemd skipped its next start, because {condition} was not met."
         return "Its next start failed."
     if trigger.kind is TriggerKind.STOP_FAILED and trigger.evidence[1:]:
         first = trigger.evidence[0]

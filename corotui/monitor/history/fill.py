@@ -111,12 +111,13 @@ def _fill(
     expected: ExpectedRing,
 ) -> tuple[RingEvent, ...]:
     assert gap.ended is not None
+    # First, because it is slow. An event that is inferred after the sample has been read would be replaced unseen.
+    events, ring = replay(before, journals, expected, gap.ended)
     with RingHistory(directory) as history:
         until = gap.ended + SAME_EVENT
         after = history.sample_at(until)
         if after is None or after.at < gap.ended - 0.001:  # samples are stored with whole milliseconds
             return ()
-        events, ring = replay(before, journals, expected, gap.ended)
         found = ring_of(after)
         # The watch has already reported the changes between the end of the gap and the sample `after`.
         reported = [event for event in history.events(gap.ended, until) if event.source is not EventSource.INFERRED]

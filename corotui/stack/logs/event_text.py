@@ -28,6 +28,7 @@ _TEMPLATES: Mapping[Kind, str] = {
     Kind.UNIT_STARTED: "systemd started {unit}",
     Kind.UNIT_FINISHED: "{unit} finished",
     Kind.UNIT_STOPPING: "systemd began to stop {unit}",
+    Kind.COROSYNC_SKIPPED: "systemd skipped the start of corosync",
     Kind.UNIT_DIED: "{unit} ended ({detail})",
     Kind.BACKUP_STARTED: "backup job started",
     Kind.NIC_DOWN: "{device} lost its carrier",

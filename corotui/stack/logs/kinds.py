@@ -28,6 +28,7 @@ class LogKind(StrEnum):
     UNIT_FINISHED = "unit-finished"  # unit
     UNIT_STOPPING = "unit-stopping"  # unit
     UNIT_DIED = "unit-died"  # unit, detail
+    COROSYNC_SKIPPED = "corosync-skipped"  # detail (the condition of the unit)
     BACKUP_STARTED = "backup-started"  # detail
     LINES_DROPPED = "lines-dropped"  # unit
     NIC_DOWN = "nic-down"  # device

@@ -76,6 +76,10 @@ _SYSTEMD = (
     _Row(Kind.UNIT_FINISHED, "Finished ", rf"^Finished {_UNIT}"),
     _Row(Kind.UNIT_FINISHED, "Failed to start ", rf"^Failed to start {_UNIT}"),
     _Row(Kind.UNIT_STOPPING, "Stopping ", rf"^Stopping {_UNIT}"),
+    *(
+        _Row(Kind.COROSYNC_SKIPPED, f"Cluster Engine {words}", r"skipped(?:.* check \(?(?P<detail>[^\s)]+))?")
+        for words in ("skipped", "was skipped", "being skipped")
+    ),
     _Row(
         Kind.UNIT_DIED,
         "ain process exited",

@@ -59,6 +59,9 @@ def find_reversals(old: ET.Element, new: ET.Element, config: Cib) -> list[Revers
     if old.get("have-quorum") != new.get("have-quorum"):
         change = InputChange(Kind.QUORUM, detail="gained" if _is_set(new.get("have-quorum", "")) else "lost")
         found.append(Reversal(change, root_attributes={"have-quorum": old.get("have-quorum", "0")}))
+    elif new.get("have-quorum") == "0" and any(item.change.kind is Kind.NODE_JOINED for item in found):
+        # A node that joins a partition without quorum must stop what it runs.
+        found.append(Reversal(InputChange(Kind.QUORUM, detail="lost"), root_attributes={"have-quorum": "1"}))
     if new.find(".//date_spec") is not None:
         found.append(Reversal(InputChange(Kind.TIME), root_attributes={DATE: str(date_of(old))}))
     return sorted(_merged(found), key=lambda reversal: list(Kind).index(reversal.change.kind))

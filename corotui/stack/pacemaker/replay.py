@@ -62,8 +62,9 @@ class InputReplay:
                 others = [other for other in reversals if other is not item]
                 if await self.schedules(resource, node, others):
                     found.append(item.change)
-        # An earlier time also reverts every expiry.
-        specific = [change for change in found if change.kind is not InputChangeKind.TIME]
+        # An earlier time also reverts every expiry, and every action on a node needs that the node has joined.
+        own_join = InputChange(InputChangeKind.NODE_JOINED, nodes=(node,))
+        specific = [change for change in found if change.kind is not InputChangeKind.TIME and change != own_join]
         return tuple(specific or found)
 
     async def obstacles(self, resource: str) -> tuple[InputChange, ...]:

@@ -115,3 +115,12 @@ def test_logged_stop_stays_the_cause_and_the_diagnosis_says_why_the_node_stayed_
     (incident,) = incidents(PLANNED_STOP, replace(FIREWALL, code="authkey-differs"))
     assert (incident.diagnosis.code, incident.diagnosis.is_trigger) == ("authkey-differs", False)
     assert short_cause(incident) == short_cause(plain)
+
+
+@pytest.mark.parametrize("is_skipped", [True, False])
+def test_stopped_daemon_is_kept_only_if_its_start_has_failed(is_skipped: bool) -> None:
+    skipped = "102 b systemd corosync.service - Corosync Cluster Engine skipped, unmet condition check Condition=/ready"
+    (incident,) = incidents(PLANNED_STOP + skipped * is_skipped, replace(FIREWALL, code="daemon-stopped"))
+    assert incident.has_failed_to_restart is is_skipped
+    assert (incident.diagnosis is not None) is is_skipped
+    assert ("Condition=/ready" in cause_text(incident)) is is_skipped

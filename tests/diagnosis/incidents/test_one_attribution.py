@@ -7,12 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from corotui.console.render.incidents import render_incident
+from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.live import seconds_ahead
 from corotui.diagnosis.incidents.model import DowntimeEnding, DowntimeKind, IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.model import LogSource
-from tests.support.fencing_logs import ISOLATED, NOT_FENCED
+from tests.support.fencing_logs import ISOLATED, NOT_FENCED, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past
 from tests.support.stability import series
@@ -107,3 +109,39 @@ def test_time_without_quorum_before_a_reset_is_certain_only_until_the_last_line(
     (downtime,) = (item for item in only_incident(ISOLATED).downtimes if item.kind is DowntimeKind.QUORUM)
     assert (downtime.ending, downtime.at_least) == (DowntimeEnding.NODE_DOWN, 0)
     assert downtime.at_most > 1
+
+
+@pytest.mark.parametrize(("result", "count"), [("ok", 1), ("error", 2)])
+def test_crashed_instance_after_a_power_cut_is_no_second_incident_unless_it_fails_again(
+    result: str, count: int
+) -> None:
+    lines = f"""
+    0 abc corosync [TOTEM ] A new membership (1.12) was formed. Members
+    100 abc kernel Linux version 6.1.0
+    125 a controld Result of probe operation for pg on a: promoted (failed)
+    125.3 b schedulerd Actions: Recover pg:0 ( Promoted a )
+    129 a controld Result of start operation for pg on a: {result}
+    """
+    incidents = analyse(log_set(lines)).incidents
+    assert (incidents[0].kind, len(incidents)) == (IncidentKind.UNEXPECTED_REBOOT, count)
+
+
+@pytest.mark.parametrize(("rejoined", "count"), [("b", 1), ("", 2)])
+def test_node_that_rejoins_does_not_repeat_the_change_that_it_missed(rejoined: str, count: int) -> None:
+    added = 'pacemaker-based info: ++ /cib/configuration/constraints:  <rsc_location id="x" rsc="db" node="a"/>'
+    joined = "398 ac corosync [TOTEM ] A new membership (1.12) was formed. Members joined: 2" if rejoined else ""
+    changes = analyse(log_set(f"100 ac {added}", joined, f"400 b {added}")).changes
+    assert [change.at - START for change in changes] == [100, 400][:count]
+
+
+@pytest.mark.parametrize(("incident", "is_first"), [(PLANNED_STOP, True), (ISOLATED, False)])
+def test_failed_link_comes_before_an_orderly_stop(incident: str, is_first: bool) -> None:
+    link = """
+    -900 a corosync [KNET  ] link: host: 3 link: 1 is down
+    -900 c corosync [KNET  ] link: host: 1 link: 1 is down
+    -880 a corosync [KNET  ] rx: host: 3 link: 1 is up
+    -880 c corosync [KNET  ] rx: host: 1 link: 1 is up
+    """
+    report = analyse(log_set(link, incident))
+    rows = render_incident(report, report.incidents[0], RenderContext(80, START))
+    assert (getattr(rows[0].about, "source", None) is report.link_failures[0]) is is_first

@@ -131,6 +131,14 @@ def test_cause_is_the_difference_without_which_the_action_disappears(
     assert (found["replay"], [(cause["kind"], cause["subject"]) for cause in found["causes"]]) == ("verified", causes)
 
 
+def test_stop_on_a_node_that_joined_without_quorum_is_due_to_quorum(run: CommandLine, tmp_path: Path) -> None:
+    new = cib(probe=None).replace('have-quorum="1"', 'have-quorum="0"')
+    write_report(tmp_path, new.replace('crmd="online"', 'crmd="offline"').replace('in_ccm="true"', 'in_ccm="0"'), new)
+    log = tmp_path / "journal.log"
+    log.write_text(log.read_text().replace("Move wiki ( a -> b )", "Stop wiki ( a ) due to no quorum"))
+    assert [(cause["kind"], cause["detail"]) for cause in decision(run, tmp_path)["causes"]] == [("quorum", "lost")]
+
+
 def test_failback_has_its_scores_and_advice(tmp_path: Path) -> None:
     write_report(tmp_path, *CASES["failback"][:2])
     index = EventIndex(read_logs([str(tmp_path)]))

@@ -32,6 +32,14 @@ EVENTS = [
     ("systemd", "Starting fstrim.service - Discard blocks...", "unit-starting", {"unit": "fstrim.service"}),
     ("systemd", "Started Nightly backup.", "unit-started", {"unit": "Nightly backup"}),
     ("systemd", "sbd.service: Main process exited, code=killed, status=9/KILL", "unit-died", {"unit": "sbd.service"}),
+    *(
+        ("systemd", text, "corosync-skipped", {"detail": detail})
+        for text, detail in (
+            ("corosync.service - Corosync Cluster Engine skipped, unmet condition check A=/b", "A=/b"),
+            ("Corosync Cluster Engine was skipped because of a failed condition check (A=/b).", "A=/b"),
+            ("Condition check resulted in Corosync Cluster Engine being skipped.", ""),
+        )
+    ),
     ("systemd-logind", "System is rebooting.", "shutdown", {"action": "reboot"}),
     (
         "sudo",

@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.remedies import measure_loss
 from corotui.diagnosis.doctor.traffic import are_disconnected
 from corotui.monitor.stability.flapping import MANY_FAILURES
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, FlappingLink
+from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, FlappingLink, Stability
 from corotui.monitor.stability.text import describe_disturbance, describe_links
 
 RECENTLY_LOST = "lost-lately"
@@ -42,6 +42,14 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             why="A node kept joining and leaving, for example because it has an outdated corosync.conf.",
             remedies=(_investigation(series.at),),
         )
+
+
+def departure_times(stability: Stability, node: str) -> list[float]:
+    """Return when a node left. A daemon that crashes and is back within the timeout costs only the token."""
+    own = [item for item in stability.disturbances if item.node == node]
+    absences = [item for item in own if item.kind is DisturbanceKind.ABSENCE]
+    crashes = [item for item in own if item.cause is DisturbanceCause.NO_RESPONSE and item in stability.losses]
+    return sorted(item.at for item in (*absences, *crashes) if item in absences or not _has_led_to(item, absences))
 
 
 def _has_led_to(loss: Disturbance, absences: Sequence[Disturbance]) -> bool:

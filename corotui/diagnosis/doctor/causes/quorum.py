@@ -28,6 +28,7 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assessment import assess_findings
 from corotui.diagnosis.doctor.causes.daemon import unit_changes
 from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.causes.instability import departure_times
 from corotui.diagnosis.doctor.causes.qnetd import with_host_state
 from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -256,10 +257,14 @@ def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
 
 def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
     """`restarts`: a node left the cluster cleanly and rejoined several times within a minute."""
-    for name, (reporter, times) in _departures(context).items():
+    stability = context.ring.stability
+    if stability is None:
+        return
+    for node in context.nodes:
+        name = node.name
+        times = departure_times(stability, name)
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
-        node = context.node(name)
-        if node is None or (node.is_down and not exited_recently(node)):
+        if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
         if len(recent) >= MANY_FAILURES and node.view.taken_at - max(times) < _RESTART_WINDOW:
             yield Finding(
@@ -268,7 +273,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
                 node=name,
                 why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",
-                evidence=(Evidence(f"{name} left the cluster {len(recent)} times", reporter, "journal"),),
+                evidence=(Evidence(f"{name} left the cluster {len(recent)} times", None, "journal"),),
                 remedies=(
                     Remedy(
                         "find the cause of the restarts",
@@ -278,22 +283,6 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
                 certain=node.view.running,  # otherwise a second sample shows whether the node returns
             )
-
-
-def _departures(context: DiagnosisContext) -> dict[str, tuple[str, list[float]]]:
-    """For each node that left the cluster, return the peer that logged the most departures, and their times.
-
-    The times are by the local clock.
-    """
-    names = {number: name for name, number in context.node_ids.items()}
-    seen: dict[tuple[str, str], list[float]] = {}
-    for node in context.nodes:
-        for line, event in lines_of_kind(node.journal, LogKind.MEMBERSHIP):
-            gone = set(event.left)
-            if 2 * len(gone) <= len(context.nodes):  # otherwise the reporting node was the isolated one
-                for number in gone & names.keys():
-                    seen.setdefault((names[number], node.name), []).append(logged_at(line) - node.clock_offset)
-    return {name: (reporter, seen[name, reporter]) for name, reporter in sorted(seen, key=lambda pair: len(seen[pair]))}
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
