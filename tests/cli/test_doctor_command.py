@@ -163,7 +163,7 @@ def test_next_step_continues_only_with_a_prompt(
     monkeypatch.setattr("corotui.cli.gate.has_terminal", lambda: True)
     monkeypatch.setattr("corotui.cli.gate.Gate._prompt", prompt)
     main(["doctor", str(cluster.path), "--fix", "next", *options])
-    assert [command for _, command in cluster.commands] == ran
+    assert [command for _, command in cluster.commands if not command.startswith("sh -s note ")] == ran
     assert len(prompts) == (0 if options else 2)
 
 

@@ -71,6 +71,8 @@ class EventIndex:
         for event in map(self._correct, map(self.names.rename, logs.changes)):
             insort(self._by_kind[event.kind, ""], event, key=TIME)
             insort(self._by_kind[event.kind, event.node], event, key=TIME)
+        # `LogEvent.at` is computed, which is too slow as the key of so many searches.
+        self._times = {key: list(map(TIME, events)) for key, events in self._by_kind.items()}
         node_ids = {node_id for event in self.events for node_id in (*event.members, *event.left)}
         members = {self.names.of_id(node_id) for node_id in node_ids}
         members.update(event.target for event in self.find((LogKind.NODE_LOST, LogKind.NODE_JOINED)))
@@ -105,8 +107,11 @@ class EventIndex:
 
     def find(self, kinds: Collection[LogKind], start: float = -inf, end: float = inf, node: str = "") -> list[LogEvent]:
         """Return the events of the given kinds in a period, oldest first."""
-        found = [event for kind in kinds for event in _slice(self._by_kind[kind, node], start, end)]
-        return sorted(found, key=self.order)
+        found: list[LogEvent] = []
+        for kind in kinds:
+            if times := self._times.get((kind, node)):
+                found += self._by_kind[kind, node][bisect_left(times, start) : bisect_right(times, end)]
+        return sorted(found, key=self.order) if len(found) > 1 else found
 
     def has(self, kind: LogKind, start: float, end: float, node: str) -> bool:
         """True if `find` would return an event. This does not sort the events."""
@@ -145,8 +150,13 @@ class EventIndex:
 
     def latest(self, kinds: Collection[LogKind], node: str, end: float) -> LogEvent | None:
         """Return the node's last event of the given kinds up to `end`."""
-        newest = (next(self.preceding(kind, end, node), None) for kind in kinds)
-        return max(filter(None, newest), key=TIME, default=None)
+        newest = None
+        for kind in kinds:
+            events = self._by_kind[kind, node]
+            position = bisect_right(self._times.get((kind, node), ()), end)
+            if position and (newest is None or events[position - 1].at > newest.at):
+                newest = events[position - 1]
+        return newest
 
     def has_quorum(self, node: str, at: float) -> bool:
         """False if the node is known to have had no quorum at that time."""
@@ -245,8 +255,8 @@ class EventIndex:
         return later.action != "marker"
 
 
-def _slice(events: Sequence[LogEvent], start: float, end: float) -> list[LogEvent]:
-    return list(events[bisect_left(events, start, key=TIME) : bisect_right(events, end, key=TIME)])
+def _slice(events: list[LogEvent], start: float, end: float) -> list[LogEvent]:
+    return events[bisect_left(events, start, key=TIME) : bisect_right(events, end, key=TIME)]
 
 
 def _boot_marker(node: str, boot: str, at: float) -> LogEvent:

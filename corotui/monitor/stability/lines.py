@@ -38,6 +38,7 @@ class RingLines:
 
     def __init__(self, events: Iterable[LogEvent], setup: RingSetup) -> None:
         self.setup = setup
+        self._timeouts: dict[float, float] = {}
         self._events: dict[tuple[LogKind | None, str], list[LogEvent]] = defaultdict(list)
         self._paths: dict[tuple[str, LinkEnds], list[LogEvent]] = defaultdict(list)
         for event in sorted(events, key=_AT):
@@ -45,11 +46,12 @@ class RingLines:
                 self._paths[event.node, self.path(event)].append(event)
             for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
                 self._events[key].append(event)
+        self._times = {key: list(map(_AT, events)) for key, events in self._events.items()}
 
     def find(self, kind: LogKind | None, since: float = -inf, until: float = inf, node: str = "") -> Sequence[LogEvent]:
         """Return the events of a kind, oldest first. With a node, the kind None selects all of its events."""
-        events = self._events.get((kind, node), [])
-        return events[bisect_left(events, since, key=_AT) : bisect_right(events, until, key=_AT)]
+        times = self._times.get((kind, node))
+        return self._events[kind, node][bisect_left(times, since) : bisect_right(times, until)] if times else []
 
     def known_timeout(self, at: float) -> float | None:
         """Return the token timeout at a time, or None if it was not logged then and may have been changed since."""
@@ -62,7 +64,9 @@ class RingLines:
 
     def timeout(self, at: float) -> float:
         """Return the most likely token timeout at a time."""
-        return self.known_timeout(at) or self.setup.timers.timeout or USUAL_TIMEOUT
+        if at not in self._timeouts:
+            self._timeouts[at] = self.known_timeout(at) or self.setup.timers.timeout or USUAL_TIMEOUT
+        return self._timeouts[at]
 
     def before(self, kind: LogKind, event: LogEvent) -> LogEvent | None:
         """Return the last event of a kind that the same node had logged."""
@@ -79,7 +83,7 @@ class RingLines:
     def first(self, node: str, since: float) -> LogEvent | None:
         """Return a node's first event from a time on."""
         events = self._events.get((None, node), [])
-        position = bisect_left(events, since, key=_AT)
+        position = bisect_left(self._times.get((None, node), ()), since)
         return events[position] if position < len(events) else None
 
     def changes(self, node: str, path: LinkEnds) -> Sequence[LogEvent]:
