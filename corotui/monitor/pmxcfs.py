@@ -38,6 +38,15 @@ CODES: Final = frozenset(
         UNREADABLE,
     }
 )
+CHOOSE_DATABASE: Final = Remedy(
+    "choose the side whose /etc/pve is kept",
+    manual=(
+        "Do not repair the network yet. When the sides merge, the /etc/pve with more writes replaces the other one, "
+        "even if you have stopped its nodes. Guest configurations can be lost. "
+        'Follow "A split /etc/pve" in `corotui man proxmox`.'
+    ),
+)
+"""pmxcfs keeps the whole database with the highest version (`dcdb_select_leader` in its dcdb.c)."""
 
 EDIT_IS_LOST: Final = (
     "Proxmox VE bases its next change on the file in /etc/pve, which discards any edit of the local file."

@@ -35,7 +35,8 @@ _MAX_QUOTED = 3
 _MAX_QUOTE = 100
 _SPLIT_REMEDY = Remedy(
     "stop one side",
-    manual="Decide which side has the data to keep. Power off the other side before you repair the network.",
+    manual="Decide which side has the data to keep. Power off the other side before you repair the network. "
+    'On Proxmox VE, first read "A split /etc/pve" in `corotui man proxmox`.',
 )
 _APART_REMEDY = Remedy(
     "find what blocks corosync's packets",

@@ -26,6 +26,7 @@ from corotui.monitor.pacemaker.codes import (
     STOPPED,
     UNCLEAN,
 )
+from corotui.monitor.pmxcfs import CHOOSE_DATABASE
 from corotui.monitor.unfinished import MAINTENANCE
 from corotui.stack.pacemaker.commands import command_remedy
 from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits
@@ -70,6 +71,8 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
 
 def partition_stop(views: Sequence[NodeView]) -> Remedy:
     """Return the step that ends a split. Only the operator knows which side has the data that matters."""
+    if any(view.pmxcfs is not None for view in views):
+        return CHOOSE_DATABASE
     partitions = dict.fromkeys(view.members for view in sorted(views, key=lambda view: bool(view.quorate)))
     stops = " or ".join(f"`corotui stop {' '.join(members)}`" for members in partitions)
     manual = (

@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import hashlib
+from dataclasses import replace
 
 import pytest
 
 from corotui.cluster.finding import Finding, RollOut, Severity
+from corotui.diagnosis.doctor.context import build_context
+from corotui.diagnosis.doctor.diagnose import diagnose
+from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import AuthenticationError, NodeUnreachableError
+from corotui.monitor.pmxcfs import CHOOSE_DATABASE
+from corotui.ssh.fanout import Shells
 from tests.support.pmxcfs_outputs import FROZEN, SHARED, STOPPED, mounted
-from tests.support.recorded_evidence import RecordedNode, conf_of, findings, remove_from_ring
+from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, findings, no_sleep, remove_from_ring
 
 Nodes = dict[str, RecordedNode]
 
@@ -201,3 +208,16 @@ async def test_outdated_etc_pve_of_an_isolated_node_does_not_make_the_other_file
     remove_from_ring(nodes)
     nodes["node3"].alone()
     assert "pmxcfs-conf-differs" not in {finding.code for finding in await findings(nodes)}
+
+
+@pytest.mark.parametrize("is_proxmox", [True, False])
+async def test_stopping_a_side_is_no_advice_for_a_split_etc_pve(nodes: Nodes, is_proxmox: bool) -> None:
+    if is_proxmox:
+        set_pmxcfs(nodes, mounted(), mounted())
+    split = []
+    for view in (await examine(Shells(nodes), cluster=CLUSTER, conf=None, sleep=no_sleep)).context.ring.nodes:
+        members = ("node3",) if view.name == "node3" else ("node1", "node2")
+        split.append(NodeEvidence(view.name, replace(view, members=members, ring_id=members[0])))
+    found = diagnose(build_context(CLUSTER, split, None))
+    assert found[0].code == "split-brain"
+    assert (found[0].remedies == (CHOOSE_DATABASE,)) is is_proxmox
