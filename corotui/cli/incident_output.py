@@ -61,7 +61,7 @@ def print_incidents(report: IncidentReport, at: PastPeriod | None, args: argpars
         out.document(report_document(report, report.incidents, selected))
         return exit_codes.DONE
     if selected and not (args.verbose or args.lines):
-        out.lines(*_short_answer(report, selected, args))
+        out.lines(*_short_answer(report, selected, at, args))
         out.info("Use -v for the timeline and all details, and --incident N for another incident.")
     else:
         out.lines(
@@ -96,7 +96,8 @@ def _selection(
         if args.files:  # a live cluster knows its nodes, also those without a log line
             args.node = full_name(args.node, known_nodes(report))
             check_node(args.node, known_nodes(report))
-        report = replace(report, incidents=tuple(affecting(report.incidents, args.node)))
+        links = tuple(item for item in report.link_failures if args.node in item.ends or not item.ends)
+        report = replace(report, incidents=tuple(affecting(report.incidents, args.node)), link_failures=links)
     if args.service is not None:
         names = {args.service, *getattr(args, "service_resources", ())}
         report = replace(report, incidents=tuple(item for item in report.incidents if names & affected_resources(item)))
@@ -139,7 +140,9 @@ def select_incident(incidents: Sequence[Incident], at: PastPeriod | None) -> Inc
     return nearest(incidents, at.start, end)
 
 
-def _short_answer(report: IncidentReport, selected: Incident, args: argparse.Namespace) -> list[list[str]]:
+def _short_answer(
+    report: IncidentReport, selected: Incident, at: PastPeriod | None, args: argparse.Namespace
+) -> list[list[str]]:
     """Return the paragraphs of an answer that fits one screen."""
     sections = text.summary(selected)
     omitted = 0
@@ -151,9 +154,14 @@ def _short_answer(report: IncidentReport, selected: Incident, args: argparse.Nam
     explanation = [_title(selected), *_summary(sections)]
     if omitted:
         explanation.append(f"  ({format_count(omitted, 'more statement')}; use -v)")
+    if at is not None:
+        links = sorted(report.link_failures, key=lambda item: max(item.first - at.start, at.start - item.last))
+        report = replace(report, link_failures=tuple(links))
     notes = [sentence.text for sentence in link_sentences(report)[:1]]
-    if are_links_graver(report, selected) and args.incident is None and args.at is None:
+    if are_links_graver(report, selected) and args.incident is None and at is None:
         explanation = [*textwrap.wrap(redact(notes.pop()), _width()), "", *explanation]
+    if further := len(report.link_failures[1:]):
+        notes.append(f"-v lists the failures of {format_count(further, 'more link')}.")
     if incomplete := [logs.node for logs in report.nodes if logs.gaps or not logs.sources]:
         notes.append(f"-v shows what is missing or assumed in the logs of {format_list(incomplete, most=2)}.")
     room = _MAX_LISTED if args.planned else _SCREEN - len(explanation) - len(notes) - 3

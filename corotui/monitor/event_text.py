@@ -152,9 +152,9 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
         case EventKind.RESOURCE_FAILED:
             return ": ".join(filter(None, (fields.action, fields.error)))
         # An outage begins before Pacemaker notices it, for example by token + consensus if a node fails.
-        case EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds is not None:
+        case EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds:
             return f"down for at least {format_duration(fields.seconds)}"
-        case EventKind.RESOURCE_PROMOTED if fields.seconds is not None:
+        case EventKind.RESOURCE_PROMOTED if fields.seconds:
             return f"no primary for at least {format_duration(fields.seconds)}"
         case EventKind.REPLICATION_BROKEN if fields.lag_bytes:
             return f"{format_size(fields.lag_bytes)} behind"

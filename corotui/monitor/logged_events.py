@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import RECOVERIES, EventCause, EventKind
+from corotui.monitor.event_kinds import RECOVERIES, EventCause, EventKind, EventSource
 from corotui.monitor.history.store import SAME_EVENT
 from corotui.monitor.model import RingEvent
 
@@ -64,7 +64,9 @@ class LoggedEvents:
             if logged.kind not in RECOVERIES or logged.fields.seconds is None:
                 continue
             for index, event in enumerate(events):
-                if _is_same(logged, event) and event.stored_wording is None:
+                # A log that has been erased since knew more.
+                knew_more = event.source is EventSource.JOURNAL and (event.fields.seconds or 0) > logged.fields.seconds
+                if _is_same(logged, event) and event.stored_wording is None and not knew_more:
                     events[index] = replace(event, fields=replace(event.fields, seconds=logged.fields.seconds))
         for departure in self.departures:
             position = next((index for index, event in enumerate(events) if _is_departure(event, departure)), None)

@@ -31,7 +31,7 @@ class ResourceTracker:
         self._observed: Pacemaker | None = None
         self._failures: dict[tuple[str, str], list[Failure]] = {}  # the last known ones, by resource and node
         self._unrecovered: dict[str, dict[str, float]] = {}  # the time of the last new failure, by resource and node
-        self._last_online: dict[str, float] = {}  # when each node was last seen before it left Pacemaker
+        self._offline_at: dict[str, float] = {}  # when each node was first seen to have left Pacemaker
         self._broken: dict[tuple[str, str], ReplicaState] = {}  # the faulty standbys, by resource and node
         self._cause_at = -inf  # the time of the last event that `observe` returned
 
@@ -46,7 +46,7 @@ class ResourceTracker:
         if before is None:
             return replication  # the doctor needs a break that began before the monitoring, too
         if state.taken_at - before.taken_at <= _MAX_QUERY_GAP:
-            self._last_online |= dict.fromkeys(before.online_names - state.online_names, before.taken_at)
+            self._offline_at |= dict.fromkeys(before.online_names - state.online_names, state.taken_at)
         changed = sorted(state.origins.keys() ^ before.origins.keys())
         events = [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
         for failure in failures:
@@ -185,7 +185,7 @@ class ResourceTracker:
         since = max(old.changes.values(), default=0.0)
         if lost_at is not None and since < lost_at <= until:
             return [lost_at]
-        return [min(at, until) for node, at in self._last_online.items() if node in old.nodes and since < at]
+        return [min(at, until) for node, at in self._offline_at.items() if node in old.nodes and since < at]
 
 
 def outages_in(events: Iterable[RingEvent]) -> tuple[ResourceOutage, ...]:

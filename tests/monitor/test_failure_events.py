@@ -55,9 +55,10 @@ def test_slow_query_does_not_repeat_a_failure() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seen_at", "lost_at", "seconds"), [(98, 100, 3), (98, 104, 5), (98, None, 5), (20, 104, None)]
+    ("seen_at", "lost_at", "seconds"), [(98, 100, 3), (98, 104, 0), (98, None, 0), (20, 104, None)]
 )
 def test_move_from_a_lost_node_has_its_downtime(seen_at: float, lost_at: float | None, seconds: float | None) -> None:
+    """The downtime is a lower bound. A node that was last seen at 98 may have served until the move."""
     tracker = ResourceTracker()
     tracker.update(replace(state(seen_at), nodes=(PacemakerNode("a", online=True),)), None)
     (moved,) = tracker.update(state(106, replace(UNIT, nodes=("b",), changes={"b": 103.0})), lost_at)

@@ -19,7 +19,7 @@ from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory.directory import Directory
 from corotui.monitor import suspensions
-from corotui.monitor.event_kinds import EventKind, EventSource
+from corotui.monitor.event_kinds import EventFields, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import record, store
 from corotui.monitor.history.fill import _fill, parse_journal
@@ -38,6 +38,7 @@ from corotui.monitor.history.store import (
     ring_of,
     unrecorded,
 )
+from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, ErrorReason, LoggedLine, NodeView, Ring, RingEvent
 from corotui.monitor.released_text import RELEASED_SOURCES
@@ -476,3 +477,19 @@ def test_journal_line_without_a_year_is_dated_in_the_past(monkeypatch: pytest.Mo
     monkeypatch.setattr(time, "time", lambda: new_year + 60.0)
     text = "Dec 31 23:59:59.500000 n1 corosync[7]: a\nJan 01 00:00:01.000000 n1 corosync[7]: b\n"
     assert [line.at for line in parse_journal("node1", text, ahead=0)] == [new_year - 0.5, new_year + 1]
+
+
+def test_links_that_the_last_node_saw_fail_in_a_power_cut_are_no_events() -> None:
+    start = "2000.000000 node1 systemd[1]: Starting corosync.service - Corosync Cluster Engine...\n"
+    down = "1000.000000 node3 corosync[9]:   [KNET  ] link: host: 1 link: 0 is down\n"
+    assert EventKind.LINK_DOWN not in [event.kind for event in replayed(start, down + start)[0]]
+    assert EventKind.LINK_DOWN in [event.kind for event in replayed("", down)[0]]
+
+
+def test_outage_from_a_log_that_was_erased_since_is_not_shortened() -> None:
+    def started(seconds: float) -> RingEvent:
+        fields = EventFields(resource="db", seconds=seconds)
+        return RingEvent(NOW, EventKind.RESOURCE_STARTED, node="node1", fields=fields, source=EventSource.JOURNAL)
+
+    assert LoggedEvents((started(1),)).merged([started(25)]) == [started(25)]
+    assert LoggedEvents((started(25),)).merged([started(1)]) == [started(25)]

@@ -111,3 +111,14 @@ def test_late_token_is_replaced_by_the_loss_that_it_became(directory: Directory)
     late = Disturbance(DisturbanceKind.TOKEN_LATE, 102.7, 2.74)
     write(directory, RingPast((late,), OBSERVED), RingPast(paused("node2", 100), OBSERVED))
     assert stored_past(directory, 0, 600, 10).disturbances == paused("node2", 100)
+
+
+def test_move_after_a_lost_node_is_not_planned_and_a_move_in_a_gap_has_no_time() -> None:
+    changes = (
+        ServiceTransition(0, "db", "up", "node1"),
+        ServiceTransition(130, "db", "up", "node2"),
+        ServiceTransition(421, "db", "up", "node3"),
+    )
+    lost = (Disturbance(DisturbanceKind.ABSENCE, 125, 20, ("node1",)),)
+    past = RingPast(lost, services=changes, watched=(Period(0, 180), Period(420, 599)))
+    assert lanes(past)["db"] == "--!....---"

@@ -30,7 +30,8 @@ from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health, ring_document
-from corotui.monitor.history.store import Gap, HistoryReader, gaps, past_ring, read_history, views_of
+from corotui.monitor.history.fill import replay_since
+from corotui.monitor.history.store import Gap, HistoryReader, gaps, past_ring, read_history, ring_of, views_of
 from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
@@ -155,6 +156,7 @@ async def history(args: argparse.Namespace, out: Output) -> int:
     axis = make_axis(now, max(_SHORTEST_AXIS, now - moment), timeline_cells(out.context(now).width))
     past = RingPast()
     links: set[int] = set()
+    sample = None
     if is_recorded:
         with read_history(directory) as history:
             past = history.past(min(moment, axis.since), now, axis.step)
@@ -166,8 +168,14 @@ async def history(args: argparse.Namespace, out: Output) -> int:
         async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
             logged = await workflow.ring.log_events.read(moment)
             ring = await workflow.status.query(look_back=now - moment)
+            if sample is not None and monitoring_gaps and monitoring_gaps[-1].ended is None:
+                replayed = await replay_since(
+                    await workflow.shells.open(), ring_of(sample), workflow.ring.expected_ring
+                )
+                events += [event for event in replayed if event.at >= moment]
         events = logged.merged(events)
-        past = past if ring.stability is None else merged_past(past, ring.stability.past)
+        if ring.stability is not None:  # its only reading is the maximum of the whole period
+            past = merged_past(past, replace(ring.stability.past, readings=()))
         past = replace(past, outages=outages_in(events))
         links |= {link.link for link in ring.links}
         if logged.unread:

@@ -144,7 +144,7 @@ def history(parser: Parser) -> None:
     period.add_argument("--since", default="24h", metavar="TIME", help="show the events since TIME (default: 24h)")
     period.add_argument("--at", metavar="TIME", help="show the state of the cluster at TIME")
     add_flag(parser, "--csv", help="print the events as CSV")
-    add_flag(parser, "--read-logs", help="add the fencings, reboots and promotions in the nodes' logs")
+    add_flag(parser, "--read-logs", help="add the departures, fencings, reboots and outages in the nodes' logs")
 
 
 @GROUP.command(

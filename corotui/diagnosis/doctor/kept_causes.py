@@ -29,6 +29,7 @@ from corotui.diagnosis.incidents.model import (
     UnknownKind,
 )
 from corotui.monitor.event_kinds import EventKind
+from corotui.stack.logs.kinds import LogKind
 
 if TYPE_CHECKING:
     from corotui.monitor.model import RingEvent
@@ -137,7 +138,8 @@ def _with_cause(incident: Incident, causes: Sequence[KeptCause]) -> Incident:
         subjects = subjects_on(incident.nodes, Part.MEMBERSHIP)
     if part is Part.MEMBERSHIP:  # a fencing stops the node's daemons itself
         causes = [cause for cause in causes if all(cause.at < fencing.at for fencing in incident.fencings)]
-    if not incident.has_failed_to_restart:  # only then does this finding say more than the logs do
+    is_end_logged = incident.trigger.evidence[0].kind is not LogKind.COROSYNC_CONNECTION_LOST
+    if is_trigger or (is_end_logged and not incident.has_failed_to_restart):  # this finding would only repeat the logs
         causes = [cause for cause in causes if cause.code != "daemon-stopped"]
     fitting = [cause for cause in causes if _explains(cause, subjects)]
     if not fitting:

@@ -145,6 +145,7 @@ def find_episodes(index: EventIndex) -> list[Episode]:
     for event in index.events:
         sweep.add(event)
     episodes = [episode for episode in sweep.episodes if not _is_cleanup_after_reset(index, episode)]
+    episodes = [episode for episode in episodes if not _is_end_of_last_node(index, episode)]
     for reboot in index.reboots:
         _add_reboot(index, episodes, reboot)
     return sorted(episodes, key=lambda episode: episode.first)
@@ -164,6 +165,23 @@ def _is_cleanup_after_reset(index: EventIndex, episode: Episode) -> bool:
         if first is None or not first.ok or first.at < event.at:
             return False
     return True
+
+
+def _is_end_of_last_node(index: EventIndex, episode: Episode) -> bool:
+    """True if a node lost the token because the others had lost power, and then lost power too."""
+    if any(event.kind is not LogKind.TOKEN_LOST or next_membership(index, event) for _, event in episode.signals):
+        return False
+    witnesses = {event.node for _, event in episode.signals}
+    resets = {}
+    for reboot in reversed(index.reboots_between(episode.last, inf)):
+        resets[reboot.node] = reboot
+    down = set()
+    for node, reboot in resets.items():
+        latest = episode.last + QUIET if node in witnesses else episode.first
+        if reboot.orderly is False and reboot.last_line is not None and reboot.last_line <= latest:
+            down.add(node)
+    survivors = {event.node for event in index.between(episode.first, episode.last + QUIET)} - down
+    return witnesses < down and not survivors
 
 
 def _signal(index: EventIndex, event: LogEvent) -> Signal | None:

@@ -124,7 +124,14 @@ def new_failures(events: Sequence[LogEvent], types: Mapping[str, ResourceType]) 
     running: dict[str, set[str]] = defaultdict(set)  # the resources on each node
     stopped: set[tuple[str, str]] = set()  # each resource and node whose last result is a stop or an empty probe
     reported: dict[tuple[str, str, str], float] = {}
+    stopping: set[str] = set()  # the nodes whose Pacemaker has begun an orderly stop, and has not probed since
     for position, event in enumerate(events):
+        if event.kind is LogKind.PACEMAKER_STOPPING:
+            stopping.add(event.node)
+        elif event.kind is LogKind.OPERATION_RESULT and event.action == "probe":
+            stopping.discard(event.target)
+        elif event.kind is LogKind.PACEMAKER_STARTED and event.node not in stopping:
+            running[event.node].clear()  # Pacemaker's own log shows no boot
         instance = event.resource, event.target
         is_inactive = event.kind is LogKind.OPERATION_RESULT and event.detail.lower().startswith("not running")
         if is_inactive and event.action == "monitor" and instance in stopped:

@@ -64,6 +64,16 @@ async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[Log
     return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}
 
 
+async def replay_since(shells: Shells, before: Ring, expected: ExpectedRing) -> tuple[RingEvent, ...]:
+    """Return the events since the last state that was recorded, without storing them."""
+    journals = await fetch_journals(shells, _last_seen(before, time.time()))
+    return replay(before, journals, expected, time.time())[0] if journals else ()
+
+
+def _last_seen(ring: Ring, default: float) -> float:
+    return min((view.taken_at for view in ring.nodes if view.reachable), default=default)
+
+
 _MAX_ATTEMPTS: Final = 30
 """How many times to check, once a second, whether the newly started monitoring has written to the history."""
 
@@ -80,8 +90,7 @@ async def fill_last_gap(
         for _ in range(_MAX_ATTEMPTS):
             if found := await asyncio.to_thread(_gap_before, directory, since):
                 gap, before = found
-                last_seen = min((view.taken_at for view in before.nodes if view.reachable), default=gap.began)
-                journals = await fetch_journals(shells, last_seen)
+                journals = await fetch_journals(shells, _last_seen(before, gap.began))
                 return await asyncio.to_thread(_fill, directory, gap, before, journals, expected) if journals else ()
             await asyncio.sleep(1.0)
     except (CorotuiError, sqlite3.Error):

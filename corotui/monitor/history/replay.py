@@ -76,12 +76,17 @@ def replay(
     events: list[RingEvent] = []
     steps = _steps(_parsed(lines)[-_MAX_LINES:])
     ahead_of = {name: deque(step for step in steps if step.node == name) for name in journals}
+    last_at = 0.0
     for group in _groups(steps):
         if _have_all_died(views, ahead_of):
             # The members are not compared with those before, or the first node to start would seem to be cut off.
             views = {name: replace(_stopped(view), reachable=bool(ahead_of.get(name))) for name, view in views.items()}
             tracker = ChangeTracker()
             tracker.update(merge_views(tuple(views.values()), expected), 0.0)
+            # The node that died last has seen the links to the others fail.
+            while events and events[-1].kind is EventKind.LINK_DOWN and last_at - events[-1].at <= _LONGEST_DETECTION:
+                events.pop()
+        last_at = group[-1].at
         for step in group:
             ahead_of[step.node].popleft()
         phases = _phases(group)

@@ -48,6 +48,8 @@ def with_suspects(
     logged = {node: lines.find(None, since, min(until, item.at + timeout), node) for node in (*nodes, *departed)}
     if reset := tuple(node for node, own in logged.items() if own and own[0].kind is LogKind.COROSYNC_STARTED):
         return replace(item, nodes=reset, cause=DisturbanceCause.NO_RESPONSE)  # back before it was missed
+    if dead := _dead_peers(lines, failures, since):
+        return replace(item, nodes=dead, cause=DisturbanceCause.NO_RESPONSE)
     silent = tuple(node for node in departed if not logged[node])
     # If several nodes have died, all failed paths have the survivor in common.
     if silent != tuple(departed):
@@ -67,6 +69,14 @@ def with_suspects(
     if failures and _has_working_link(lines, failures):
         return replace(item, cause=DisturbanceCause.NETWORK)
     return replace(item, link=None, cause=DisturbanceCause.PAUSE_OR_NETWORK)
+
+
+def _dead_peers(lines: RingLines, failures: Sequence[LogEvent], since: float) -> tuple[str, ...]:
+    """Return the other ends of the failed paths, if each of them logged nothing more until its next start."""
+    peers = sorted({lines.name(failure.node_id) for failure in failures if failure.node_id is not None})
+    following = [lines.first(peer, since) for peer in peers]
+    have_died = all(event is not None and event.kind is LogKind.COROSYNC_STARTED for event in following)
+    return tuple(peers) if have_died else ()
 
 
 def common_nodes(lines: RingLines, failures: Sequence[LogEvent]) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum, StrEnum
+from itertools import pairwise
 from math import ceil
 
 from corotui.classes import dataclass
@@ -25,6 +26,7 @@ from corotui.stack.pacemaker.services import ServiceState
 
 _TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosync restarts
 _JOINING = 10.0  # seconds for which a starting node is without quorum
+_FAILOVER = 120.0  # seconds from the loss of a node until its services run elsewhere
 _LAG = 20.0  # seconds by which the history may lag behind the present
 
 
@@ -105,6 +107,7 @@ _SERVICE_MARKS = {
     ServiceState.DISABLED: Mark.PLANNED,
 }
 _WAITS = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
+_BEFORE_FAILOVER = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE)
 _OF_RING = (DisturbanceKind.RETRANSMITS, DisturbanceKind.REFORMING)
 _LASTING = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE, *_OF_RING)
 
@@ -232,14 +235,29 @@ def _service_lanes(past: RingPast, axis: Axis, now: float) -> list[Lane]:
     by_service: dict[str, list[ServiceTransition]] = defaultdict(list)
     for change in past.services:
         by_service[change.service].append(change)
+    failures = [item.at for item in past.disturbances if item.kind in _BEFORE_FAILOVER and not item.is_planned]
     lanes = {}
     for name, changes in by_service.items():
         if changes[-1].state or changes[-1].at >= axis.since:
             lanes[name] = list(_service_marks(changes, watched, observed, axis, now))
+            for at in _moves(changes, watched):
+                is_failover = _is_near(failures, at - _FAILOVER / 2, _FAILOVER / 2)
+                _raise(lanes[name], axis.between(at, at), Mark.DISTURBED if is_failover else Mark.PLANNED)
     for outage in past.outages:
         if cells := axis.between(outage.since, outage.until):
             _raise(lanes.setdefault(outage.resource, [Mark.UNOBSERVED] * axis.cells), cells, Mark.DOWN)
     return [Lane(LaneKind.SERVICE, name, tuple(marks)) for name, marks in lanes.items()]
+
+
+def _moves(changes: Sequence[ServiceTransition], watched: Sequence[Period]) -> Iterator[float]:
+    """Yield when a service was seen to move. After a gap in monitoring, it has moved at an unknown time."""
+    place = changes[0].place
+    for before, change in pairwise(changes):
+        periods = [period for period in watched if period.since <= change.at <= period.until]
+        is_seen = any(period.since <= max(before.at, change.at - _LAG) for period in periods)
+        if is_seen and change.place and place and change.place != place:
+            yield change.at
+        place = change.place or place
 
 
 def _service_marks(
@@ -248,7 +266,6 @@ def _service_marks(
     marks = [Mark.UNOBSERVED] * axis.cells
     unknown = set(axis.between(axis.since, changes[0].at - _LAG))
     ends = [*(change.at for change in changes[1:]), now]
-    place = changes[0].place
     for change, end in zip(changes, ends, strict=True):
         mark = _SERVICE_MARKS.get(ServiceState(change.state)) if change.state else None
         if mark is None:
@@ -256,7 +273,4 @@ def _service_marks(
         elif mark is not Mark.CALM:
             for period in (period for period in watched if period.since < end and period.until > change.at):
                 _raise(marks, axis.between(max(change.at, period.since), min(end, period.until)), mark)
-        if change.place and place and change.place != place:
-            _raise(marks, axis.between(change.at, change.at), Mark.PLANNED)
-        place = change.place or place
     return tuple(mark if cell in unknown else max(mark, observed[cell]) for cell, mark in enumerate(marks))

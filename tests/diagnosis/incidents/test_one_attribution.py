@@ -10,6 +10,7 @@ import pytest
 from corotui.console.render.incidents import render_incident
 from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.live import seconds_ahead
 from corotui.diagnosis.incidents.model import DowntimeEnding, DowntimeKind, IncidentKind, TriggerKind
 from corotui.stack.logs.files import read_logs
@@ -145,3 +146,30 @@ def test_failed_link_comes_before_an_orderly_stop(incident: str, is_first: bool)
     report = analyse(log_set(link, incident))
     rows = render_incident(report, report.incidents[0], RenderContext(80, START))
     assert (getattr(rows[0].about, "source", None) is report.link_failures[0]) is is_first
+
+
+LAST_TO_DIE = """
+    0 abc corosync [TOTEM ] A new membership (1.12) was formed. Members
+    52 c corosync [KNET  ] link: host: 1 link: 0 is down
+    52 c corosync [KNET  ] link: host: 2 link: 0 is down
+    54 c corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+    100 abc kernel Linux version 6.1.0
+    103 abc corosync [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+"""
+
+
+def test_node_that_loses_power_last_was_not_cut_off() -> None:
+    logs = log_set(LAST_TO_DIE)
+    assert [incident.kind for incident in analyse(logs).incidents] == [IncidentKind.UNEXPECTED_REBOOT]
+    assert [loss.nodes for loss in EventIndex(logs).token_losses] == [("a", "b")]
+
+
+@pytest.mark.parametrize(("stop", "count"), [("", 0), ("50 a pacemakerd Shutting down Pacemaker", 1)])
+def test_empty_probe_after_a_reset_is_no_failure_in_a_log_without_boots(stop: str, count: int) -> None:
+    lines = """
+    0 a controld Result of start operation for db on a: ok
+    100 a pacemakerd Starting Pacemaker 2.1.5
+    120 a controld Result of probe operation for db on a: not running
+    """
+    index = EventIndex(log_set(lines, stop))
+    assert sum(map(index.is_new_failure, index.events)) == count
