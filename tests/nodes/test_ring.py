@@ -168,6 +168,11 @@ def test_watch_with_duration_exits_and_records_history(ring: PracticeCluster) ->
     assert (first["event"], first["healthy"]) == ("ring", True)
     past = json.loads(corotui("history", ring.directory, "--at", "0s", "--json").stdout)["ring"]
     assert (past["healthy"], past["members"]) == (True, first["members"])
+    practice_clusters.inject("daemon-stopped", "node3", name=ring.name)
+    events = json.loads(corotui("history", ring.directory, "--read-logs", "--json").stdout)["events"]
+    assert [(event["kind"], event["node"], event["source"]) for event in events[-1:]] == [
+        ("node-left", "node3", "journal")
+    ]
 
 
 async def test_losing_one_of_two_links_keeps_quorum_and_reports_link_down(practice_factory: PracticeFactory) -> None:
