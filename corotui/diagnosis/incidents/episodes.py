@@ -284,7 +284,7 @@ class _Sweep:
                 continue
             if signal is Signal.RESOURCE and self._is_after_recovery(episode, event):
                 continue
-            if any(episode.pending.get(key, -inf) >= event.at for key in keys):
+            if any(episode.pending.get(key, -inf) >= event.at for key in keys) or _is_own_return(episode, event):
                 return episode
             is_awaited = (_Pending.FENCE_RESULT, fence_target(event)) in episode.pending
             is_prompt = event.at - episode.last <= _UNTIL_NOTICED and event.client in ("", *CONTROLLERS)
@@ -487,6 +487,17 @@ class _Sweep:
         for key in keys:
             for episode in self._active:
                 episode.pending.pop(key, None)
+
+
+def left_and_rejoined(event: LogEvent) -> bool:
+    """True for a membership in which all nodes that left have joined again."""
+    return bool(event.left) and set(event.left) <= set(event.joined)
+
+
+def _is_own_return(episode: Episode, event: LogEvent) -> bool:
+    """True for the line in which a paused node loses and finds the others, which have logged its return first."""
+    is_same_ring = bool(event.ring) and any(rejoin.ring == event.ring for rejoin in episode.rejoins[-1:])
+    return is_same_ring and left_and_rejoined(event)
 
 
 def _is_fenced_for_other_reason(episode: Episode, event: LogEvent) -> bool:

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.coverage import Topic
-from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Signal
+from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Signal, left_and_rejoined
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.index import Reboot
-from corotui.diagnosis.incidents.loss import LOOKBACK, Loss, left_and_rejoined
+from corotui.diagnosis.incidents.loss import LOOKBACK, Loss
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
 from corotui.monitor.stability.model import outlasts_pause
 from corotui.patterns import regex

@@ -9,7 +9,7 @@ from math import inf
 
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.coverage import Topic
-from corotui.diagnosis.incidents.episodes import Episode, Signal, keeps_quorum
+from corotui.diagnosis.incidents.episodes import Episode, Signal, keeps_quorum, left_and_rejoined
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex, Reboot
 from corotui.diagnosis.incidents.model import Confidence, Fencing, Trigger, TriggerKind
@@ -200,11 +200,6 @@ class Loss:
             if not any(event.node_id in departed or event.kind is LogKind.MEMBERSHIP for event in answers):
                 symptoms += [link for link in links if link.node_id in departed]
         return symptoms
-
-
-def left_and_rejoined(event: LogEvent) -> bool:
-    """True for a membership in which all nodes that left have joined again."""
-    return bool(event.left) and set(event.left) <= set(event.joined)
 
 
 def _is_new_loss(index: EventIndex, event: LogEvent) -> bool:

@@ -53,6 +53,11 @@ def test_long_pause_is_one_incident_although_the_node_notices_it_late() -> None:
     assert only_incident(PAUSED_B).nodes == ("b",)
 
 
+def test_pause_is_one_incident_if_the_node_logs_only_its_return() -> None:
+    lines = [line for line in PAUSED_B.splitlines() if "30 b corosync [TOTEM ]" not in line]
+    assert only_incident("\n".join(lines)).nodes == ("b",)
+
+
 def test_crash_of_another_node_just_after_a_recovery_is_an_incident_with_its_own_cause() -> None:
     crash = """
     39 c systemd corosync.service: Main process exited, code=killed, status=9/KILL

@@ -193,8 +193,9 @@ class _Fault:
             for item in self._disturbances(view, "absence"):
                 if not self._times_lost(item["nodes"][0]):
                     yield f"{view}: absence of {item['nodes']}"
-            if self._disturbances(view, *_OF_CLUSTER) and not self._lacking("is_quorate"):
-                yield f"{view}: loss of quorum"
+            for item in self._disturbances(view, *_OF_CLUSTER):
+                if not all(self._lacking("is_quorate", node) for node in item["nodes"] or ("",)):
+                    yield f"{view}: loss of quorum"
         changes = [state.at for states in self.past.observations.values() for state in states]
         for event in self._events():
             nodes = event["fields"].get("nodes", ())
@@ -249,7 +250,7 @@ class _Fault:
             if item.get("diagnosis") and self._is_true_finding(item["diagnosis"]):
                 return True
         triggers = [item["trigger"] for item in self._incidents()]
-        return any(item["kind"] in _TRIGGERS.get(self.fault.name, ()) and self._is_on_victim(item) for item in triggers)
+        return any(_kind(item) in _TRIGGERS.get(self.fault.name, ()) and self._is_on_victim(item) for item in triggers)
 
     def wrong_causes(self) -> Iterator[str]:
         """The recovery can cause further incidents, so only the first one is graded."""
@@ -265,6 +266,8 @@ class _Fault:
         if self.fault.name in _AFTER_STOP:
             return ("administrator", "daemon-died")
         kinds = _TRIGGERS.get(self.fault.name, _OF_NETWORK)
+        if "pause" in kinds:  # a fencing destroys the line about the pause, and the node "probably froze" or crashed
+            kinds = (*kinds, "silent")
         return (*kinds, "pause-or-network") if {"pause", "network"} & set(kinds) else kinds
 
     def _is_on_victim(self, trigger: Document) -> bool:
@@ -279,6 +282,11 @@ class _Fault:
         if fault is None or diagnosis["code"] not in fault.codes:
             return False
         return self.fault.node in diagnosis["nodes"] or fault.reach is not Reach.NODE or not diagnosis["nodes"]
+
+
+def _kind(trigger: Document) -> str:
+    """If only corosync was silent, `why` says that it hung."""
+    return "pause" if trigger["kind"] == "silent" and trigger["subject"] else trigger["kind"]
 
 
 def _long(found: Sequence[Span]) -> list[Span]:
