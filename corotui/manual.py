@@ -43,6 +43,7 @@ FINDING_PAGES = {
     "causes": "service-not-listening service-port-closed service-probe-failed",
     "quorum-device": "qdevice- qnetd-",
     "proxmox": "managed-by-proxmox pmxcfs- proxmox-",
+    "addresses": "address-gone",
     "links": "links-share-interface single-link",
     "changes": "changed-on-nodes conf-differs conf-not-applied",
     "corosync-conf": "conf-",

@@ -17,7 +17,7 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
-from corotui.cluster.finding import Finding, Remedy, RollOut, in_brief, without_guarded_commands
+from corotui.cluster.finding import Finding, Remedy, in_brief, without_guarded_commands
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
@@ -133,7 +133,7 @@ def _fixable_findings(workflow: Workflow, args: argparse.Namespace) -> tuple[Fin
     if not remedies:
         manual = " ".join(remedy.manual for finding in chosen for remedy in finding.remedies if remedy.manual)
         raise RefusedError(f"corotui has no automatic fix for {args.fix}.", next_step=manual)
-    if args.node and any(remedy.action == RollOut() for remedy in remedies):
+    if args.node and any(remedy.rolls_out for remedy in remedies):
         what = f"The fix for {args.fix} is a rollout, which changes all nodes and not only {args.node}."
         raise RefusedError(what, next_step="Run the command again without --node.")
     return chosen

@@ -337,6 +337,8 @@ def action_text(action: RemedyAction) -> str:
             return f"copy the authkey from {source}"
         case CopyConf(source):
             return f"copy corosync.conf from {source or 'the cluster directory'}"
+        case RollOut(addresses) if addresses:
+            return "change the cluster directory's corosync.conf, and roll it out"
         case RollOut():
             return "roll out the cluster directory's corosync.conf, as `corotui apply` does"
 

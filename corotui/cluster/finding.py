@@ -37,12 +37,25 @@ class CopyConf:
 
 
 @dataclass(frozen=True, slots=True)
+class NewAddress:
+    """The address that a node has on a link, in place of the one in corosync.conf."""
+
+    node: str
+    """The node's name in corosync.conf."""
+    link: int
+    address: str
+
+
+@dataclass(frozen=True, slots=True)
 class RollOut:
     """Roll out the cluster directory's corosync.conf to all nodes."""
 
+    addresses: tuple[NewAddress, ...] = ()
+    """The addresses that are changed in that file first."""
+
     def to_json(self) -> str:
         """Return the action as it appears in JSON output."""
-        return "apply"
+        return "accept-addresses" if self.addresses else "apply"
 
 
 RemedyAction = CopyAuthkey | CopyConf | RollOut
@@ -177,6 +190,11 @@ class Remedy:
         return self.starts_corosync or self.starts_device or self.pacemaker_change is PacemakerChange.START
 
     @property
+    def rolls_out(self) -> bool:
+        """True if the remedy is a rollout of corosync.conf, which changes all nodes."""
+        return isinstance(self.action, RollOut)
+
+    @property
     def changes_node(self) -> bool:
         """True if the remedy has an action or commands of its own."""
         return bool(self.commands) or self.action is not None
@@ -299,7 +317,7 @@ class Finding:
         """
         chosen: dict[str | None, Remedy] = {}
         for remedy in self.remedies:
-            target = None if remedy.action == RollOut() else remedy.node or self.node
+            target = None if remedy.rolls_out else remedy.node or self.node
             covers_finding = None in chosen or bool(self.node and chosen)
             if remedy.is_automatic and not covers_finding:
                 chosen.setdefault(target, replace(remedy, node=target))

@@ -278,6 +278,15 @@ def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> Edi
     return remove_links(_with_interfaces(edited, missing).document, previous - links)
 
 
+def set_addresses(document: Document, addresses: Mapping[tuple[str, int], str]) -> EditResult:
+    """Replace some addresses, which are given by the node's name and the link."""
+    complete = []
+    for node in conf_nodes(document):
+        own = {link: addresses.get((node.name, link), old) for link, old in node.addresses.items()}
+        complete.append(own)
+    return set_links(document, complete)
+
+
 def _with_interfaces(document: Document, links: Iterable[int]) -> EditResult:
     return splice(document, interface_edits(document, links))
 

@@ -68,6 +68,8 @@ class SettingChange:
     None if that is not possible. Another link must carry the cluster traffic in the meantime.
     """
     kind: ChangeKind = ChangeKind.VALUE
+    moved_node: int | None = None
+    """The ID of the node whose address changes."""
 
     @property
     def is_presence(self) -> bool:
@@ -276,7 +278,8 @@ def _node(old: ConfNode, new: ConfNode, links: set[int], *, moves: bool) -> Iter
         if before != after:
             why = "A reload cannot change an address. Remove the link and add it again, or stop all nodes."
             moved_link = link if moves else None
-            yield SettingChange(f"address of {new.label} on link {link}", before, after, "stop", why, moved_link)
+            what = f"address of {new.label} on link {link}"
+            yield SettingChange(what, before, after, "stop", why, moved_link, moved_node=new.nodeid)
 
 
 def _links(nodes: Sequence[ConfNode]) -> set[int]:

@@ -63,6 +63,8 @@ class ExpectedRing:
     """Whether corosync.conf looks like the file of a Proxmox VE cluster."""
     ssh_optional: tuple[str, ...] = ()
     """Nodes that need not be reachable over SSH while they are members."""
+    broken_links: tuple[int, ...] = ()
+    """The links that a rollout does not wait for. The cluster is still not healthy without them."""
 
 
 def expected_ring(

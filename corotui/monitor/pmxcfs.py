@@ -23,6 +23,8 @@ LOGIN_FAILED: Final = "pmxcfs-login"
 STANDALONE: Final = "pmxcfs-standalone"
 SYNCING: Final = "pmxcfs-syncing"
 UNREADABLE: Final = "pmxcfs-unreadable"
+DIVERGED = "pmxcfs-diverged"
+"""Code of a finding and of a refusal. Only the doctor and the plans read enough to report this."""
 CODES: Final = frozenset(
     {
         STOPPED,

@@ -265,12 +265,13 @@ done
 """
 CHANGE_ADDRESS = """\
 ip address delete $ADDRESS/24 dev eth0
-ip address add $SPARE/24 broadcast + dev eth0
+ip address replace $SPARE/24 broadcast + dev eth0
 ip route replace default via $GATEWAY
 """
+# If the operator has accepted the new address, the node keeps both: one for corosync, and one for SSH.
 RESTORE_ADDRESS = """\
 ip address add $ADDRESS/24 broadcast + dev eth0 2>/dev/null || true
-ip address delete $SPARE/24 dev eth0 2>/dev/null || true
+grep -qsw $SPARE /etc/corosync/corosync.conf || ip address delete $SPARE/24 dev eth0 2>/dev/null || true
 ip address show dev eth0 | grep -q " $ADDRESS/" || ip address add $ADDRESS/24 broadcast + dev eth0
 ip route replace default via $GATEWAY
 """

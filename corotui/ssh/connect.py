@@ -10,7 +10,7 @@ import asyncio
 import errno
 import random
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +21,7 @@ from asyncssh.mac import get_mac_algs
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
-from corotui.cluster.events import EventSink
+from corotui.cluster.events import EventSink, Note
 from corotui.cluster.model import Node
 from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
@@ -90,7 +90,12 @@ class ShellConnector:
         self._attempts = SharedAttempts[tuple[SshTarget, ...]]()
 
     async def connect(
-        self, node: Node, old: RemoteShell | None, report: EventSink, on_lost: Callable[[str], None]
+        self,
+        node: Node,
+        old: RemoteShell | None,
+        report: EventSink,
+        on_lost: Callable[[str], None],
+        former_hosts: Callable[[], Sequence[str]] = tuple,
     ) -> RemoteShell:
         """Connect to a node and return its shell. If `old` is given, that shell is reused with the new connection.
 
@@ -104,7 +109,19 @@ class ShellConnector:
             tunnel = await self._jump_connection(node.name, target.jumps) if target.jumps else None
         except (NodeUnreachableError, HostKeyError) as error:
             raise error.for_node(node.name) from None  # the failed attempt may have been shared with another node
-        connection = await Connector(node.name, target, tunnel, self._known_hosts, self._prompts, on_lost).connect()
+
+        async def is_recognized(key: str) -> bool:
+            """The same check as `ssh -o HostKeyAlias=FORMER HOST`."""
+            for host in former_hosts():
+                former = await resolve_target(host, node.ssh, self._config)
+                known = await known_keys(former, self._known_hosts)
+                if key in known.trusted and key not in known.revoked:
+                    report(Note(text=f"{node.name} at {node.host} has the same host key as it had at {host}."))
+                    return True
+            return False
+
+        connector = Connector(node.name, target, tunnel, self._known_hosts, self._prompts, on_lost, is_recognized)
+        connection = await connector.connect()
         shell = old or RemoteShell(node.name, target.user, sudo=node.ssh.sudo, prompts=self._prompts, report=report)
         shell.connection = connection
         return shell
@@ -177,6 +194,8 @@ class Connector:
 
     A jump host needs no callback, because the connections to the nodes behind it report the loss.
     """
+    is_recognized: Callable[[str], Awaitable[bool]] | None = None
+    """Tells whether a host key that is unknown at this address was recorded for the node at an earlier one."""
     is_jump_host: bool = False
 
     async def connect(self) -> asyncssh.SSHClientConnection:
@@ -347,7 +366,8 @@ class Connector:
                 f"{compare}, then add the key to known_hosts manually.",
             )
         host = target.setting("hostkeyalias") or target.host
-        if not await self.prompts.host_key(self.node, host, target.port, kind, fingerprint(key)):
+        has_moved = self.is_recognized is not None and await self.is_recognized(key)
+        if not has_moved and not await self.prompts.host_key(self.node, host, target.port, kind, fingerprint(key)):
             raise refusal(
                 f"the host key {shown} of {target.known_name} is unknown and was not accepted",
                 f"{compare}, then connect again and accept the key, or use --accept-new-host-keys.",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -46,14 +46,17 @@ class Connections:
         prompter: Prompter,
         report: EventSink = ignore_event,
         ssh_config: str | None = None,
+        former_hosts: Callable[[str], Sequence[str]] = lambda name: (),
     ) -> None:
         """Initialize the connection pool.
 
         `known_hosts` is the file in the cluster directory to which accepted host keys are added. `ssh_config` is the
-        ssh configuration file to read, or None for ssh's default files.
+        ssh configuration file to read, or None for ssh's default files. `former_hosts` returns the earlier addresses of
+        a node, whose recorded host key is also valid at its present address.
         """
         self._nodes = {node.name: node for node in cluster.nodes}
         self._report = report
+        self._former_hosts = former_hosts
         self._prompts = CachedPrompts(prompter)
         self._files = (known_hosts, ssh_config)
         # Keyed by Node instead of name, because a name can be reassigned to another machine.
@@ -182,7 +185,7 @@ class Connections:
         try:
             with self._prompts.connecting(node.name):
                 connector = await self._load_connector()
-                shell = await connector.connect(node, old, self._report, lost)
+                shell = await connector.connect(node, old, self._report, lost, lambda: self._former_hosts(node.name))
             if not self._is_current(node):
                 await connector.close_shells([shell])
                 what = "the node's settings changed while corotui was connecting"

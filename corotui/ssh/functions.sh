@@ -330,6 +330,18 @@ pmxcfs_state() {
     done
 }
 
+# pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
+# counts the writes to the database (pve-cluster 9.1, memdb.c). Unlike the state, this changes with every write.
+pmxcfs_contents() {
+    local found
+    ! found=$(limit 3 sqlite3 -readonly /var/lib/pve-cluster/config.db 'select version from tree where inode = 0') ||
+        echo "writes $found"
+    found=$(pve_limit 2 head -c 524288 /etc/pve/.vmlist) || return 0
+    printf 'guests %s\n' "$(printf %s "$found" | tr -d '\n')"
+    found=$(pve_limit 2 sh -c 'cd /etc/pve && [ -e pve-root-ca.pem ] && echo nodes/*/pve-ssl.pem') || return 0
+    echo "certificates $found"
+}
+
 # Files
 
 # print_sums FILE...: print "sum FILE SHA256" for each file. The checksum is "-" for a missing file, and "unreadable" for

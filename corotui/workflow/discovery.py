@@ -147,6 +147,7 @@ def _usable_conf(seed: Node, facts: NodeFacts) -> bytes:
             node=seed.name,
             next_step=f"{_OTHER_NODE} To set up a new cluster, use `corotui new DIR HOST...`.",
         )
+    _raise_if_nodelist_is_damaged(seed, conf, is_proxmox=facts.pmxcfs is not None)
     if not conf_nodes(parse(conf)):
         raise WorkError(
             "corosync.conf has no nodelist, so the other nodes are unknown.",
@@ -154,6 +155,19 @@ def _usable_conf(seed: Node, facts: NodeFacts) -> bytes:
             next_step=f"{_OTHER_NODE} If none has a nodelist, list the nodes with `corotui new DIR NAME=HOST …`.",
         )
     return conf
+
+
+def _raise_if_nodelist_is_damaged(seed: Node, conf: bytes, *, is_proxmox: bool) -> None:
+    """A missing or surplus brace hides nodes, which would then look as if they did not belong to the cluster."""
+    document = parse(conf)
+    listed = {node.line for node in conf_nodes(document)}
+    for section in document.root.walk():
+        if section.option("ring0_addr") is not None and section.head.number not in listed:
+            step = f"Correct the file. {_OTHER_NODE}"
+            if is_proxmox:
+                step = 'Do not restart corosync. Follow "A syntax error" in `corotui man proxmox`.'
+            what = f"{CONF_PATH} has a wrong brace before the node at line {section.head.number}."
+            raise WorkError(what, node=seed.name, next_step=step)
 
 
 async def _choose_hosts(listed: Sequence[ListedNode], seed: Node, *, is_root: bool) -> tuple[Node, ...]:

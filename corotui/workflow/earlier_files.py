@@ -52,7 +52,8 @@ def settle(directory: Directory) -> str:
         if journal.unfinished_run() is not None:
             return ""
         generations = GenerationStore(directory, journal)
-        is_rolled_out = generations.is_newest(now[1])
+        # Only the new file can add those nodes again.
+        is_rolled_out = generations.is_newest(now[1]) or generations.has_nodes_out
         cluster_toml, conf = saved["files"]
         earlier_conf = generations.rolled_back_form(None if conf is None else conf.encode("latin-1"))
     earlier = cluster_toml.encode("latin-1"), earlier_conf

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+import time
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberState
 from corotui.classes import dataclass
-from corotui.cluster.model import Install, Node, Ssh
+from corotui.cluster.model import Install, Node, Ssh, host_fault
 from corotui.conf.document import parse
 from corotui.directory.directory import Directory
 from corotui.engine.requests import PlanOptions
-from corotui.errors import RefusedError
+from corotui.errors import RefusedError, UsageError
 from corotui.monitor.make_ready import make_ready
 from corotui.stack.facts.model import IpNetwork
 from corotui.workflow.link_selection import proposed_conf, require_usable
@@ -46,6 +48,23 @@ class Edit(Operations):
         # The name may now refer to a different host, so the old facts are no longer valid.
         self.saved.delete_facts(name)
         self.store.update(nodes=tuple(status for status in self.state.nodes if status.name != name))
+        self.local.refresh()
+
+    def move_nodes(self, hosts: Mapping[str, str]) -> None:
+        """Write new SSH hosts to cluster.toml, by node name. Raises UsageError."""
+        cluster = self.directory.read_cluster()
+        old = [self.local.node(name) for name in hosts]
+        for node, host in zip(old, hosts.values(), strict=True):
+            if fault := host_fault(host):
+                raise UsageError(f"The host {host!r} {fault}.", changed="")
+            cluster = cluster.with_replaced(node.name, replace(node, host=host))
+        self.directory.write_cluster(cluster)
+        # A node's host key is recognized by its previous host, which only a plan would have recorded.
+        registry = MemberRegistry(self.directory)
+        known = {record.node.name for record in registry.records()}
+        registry.put(
+            MemberRecord(node, None, MemberState.LISTED, time.time()) for node in old if node.name not in known
+        )
         self.local.refresh()
 
     def set_install(self, install: Install) -> None:

@@ -14,6 +14,7 @@ from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.case import Case, advise, assess
+from corotui.diagnosis.doctor.causes.dead_nodes import pacemaker_names
 from corotui.diagnosis.doctor.diagnose import with_probe
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -30,6 +31,7 @@ from corotui.monitor.stability.model import RECENT
 from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
+from corotui.workflow.declarations import forget_declarations, read_declarations
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, without_failed_fixes
 from corotui.workflow.incidents import with_diagnoses
 from corotui.workflow.missed_changes import missed_change_findings
@@ -113,6 +115,9 @@ class Examiner(Operations):
         """Show and return the diagnosis with what the logs add to it, and without the fixes that have failed."""
         findings = assess(replace(case, incidents=self.logs.incidents, changes=self.logs.changes))
         forget_solved(self.directory, findings, [node.name for node in early.evidence if not node.reachable])
+        if case.context is not None:
+            names = pacemaker_names(case.context)
+            forget_declarations(self.directory, [names[node.name] for node in case.context.nodes if node.reachable])
         if not self.offers_failed_fixes:
             offset = max((node.clock_offset for node in early.evidence), default=0.0)
             failures = read_failed_fixes(self.directory)
@@ -147,6 +152,7 @@ class Examiner(Operations):
             agents=self.agents,
             query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
             read_history=partial(replication_history, self.directory),
+            declared=read_declarations(self.directory),
             stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
             early=show_early,
             on_gathered=on_early,

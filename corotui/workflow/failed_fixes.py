@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.cluster.finding import Finding, PacemakerChange, Remedy, RollOut
+from corotui.cluster.finding import Finding, PacemakerChange, Remedy
 from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.text import outgoing_text
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
@@ -49,7 +49,7 @@ class FailedFix:
     def concerns(self, finding: Finding, remedy: Remedy) -> bool:
         """True if a remedy of a finding would repeat the step that failed."""
         is_same = remedy.title == self.title or (self.starts_pacemaker and _only_starts_pacemaker(remedy))
-        target = None if remedy.action == RollOut() else remedy.node or finding.node
+        target = None if remedy.rolls_out else remedy.node or finding.node
         return is_same and target == self.node
 
 

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 class FencingStage(Enum):
     """The first thing that fencing lacks."""
 
+    PROXMOX = auto()
+    """Proxmox VE fences nodes with its own watchdog."""
     NO_PACEMAKER = auto()
     NOT_RUNNING = auto()
     UNREAD = auto()
@@ -35,7 +37,8 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
     """Return the stage of fencing, according to the monitored cluster and the last power matrix."""
     cib = monitored_cib(state)
     if not state.has_pacemaker:
-        return FencingStage.NO_PACEMAKER
+        is_proxmox = any(facts.pmxcfs for facts in state.facts.values()) or (state.ring and state.ring.is_proxmox)
+        return FencingStage.PROXMOX if is_proxmox else FencingStage.NO_PACEMAKER
     if cib is None:
         may_be_running = any(facts.pacemaker_running for facts in state.facts.values()) or not state.facts
         return FencingStage.UNREAD if may_be_running else FencingStage.NOT_RUNNING

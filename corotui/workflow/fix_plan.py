@@ -158,6 +158,15 @@ def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
     return list(dict.fromkeys(remedy for finding in findings for remedy in finding.chosen_remedies))
 
 
+def accepted_addresses(findings: Sequence[Finding]) -> dict[tuple[str, int], str]:
+    """Return the addresses that the fixes write to corosync.conf, by node and link."""
+    addresses = {}
+    for remedy in runnable_remedies(findings):
+        for new in remedy.action.addresses if isinstance(remedy.action, RollOut) else ():
+            addresses[new.node, new.link] = new.address
+    return addresses
+
+
 def beside_plan(remedy: Remedy) -> Remedy:
     """Return a remedy without the risks that its plan repeats from newer queries."""
     return replace(remedy, consequence="") if remedy.has_own_checks else remedy
@@ -165,7 +174,7 @@ def beside_plan(remedy: Remedy) -> Remedy:
 
 def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     """Return the remedies that corotui can run for these findings, excluding any remedy that is a rollout."""
-    return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
+    return tuple(remedy for remedy in runnable_remedies(findings) if not remedy.rolls_out)
 
 
 def service_request(remedies: Sequence[Remedy], running: Collection[str]) -> ServiceRequest | None:

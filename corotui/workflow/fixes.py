@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -23,17 +23,21 @@ from corotui.changes.fix.impact import (
 from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import run_remedies
 from corotui.classes import dataclass
-from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
+from corotui.conf.document import parse
+from corotui.conf.edit import set_addresses
 from corotui.conf.summary import summarize
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_refusals, verify
+from corotui.engine.approve.conflicts import ANY_CHANGE
 from corotui.engine.change import guard_without_journal
 from corotui.engine.guard import CHECK_FAILED, GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.situation import take_situation
+from corotui.engine.requests import ConfRequest
 from corotui.engine.status import RolloutStatus
 from corotui.engine.step_effect import LiveCluster
 from corotui.errors import (
@@ -57,11 +61,13 @@ from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
+from corotui.workflow.declarations import record_declarations
 from corotui.workflow.edit import Edit
 from corotui.workflow.failed_fixes import record_failed_fix, record_failed_rollout
 from corotui.workflow.fix_plan import (
     FixKind,
     FixPlan,
+    accepted_addresses,
     installation_plan,
     node_remedies,
     runnable_remedies,
@@ -196,10 +202,8 @@ class Fixes(Operations):
                 start = await self.rollout.plan_request(request)
                 summary += (*start.summary, *start.warnings, *leftover_warnings(self.state.doctor or (), remedies))
             rollout = None
-            if any(remedy.action == RollOut() for remedy in runnable_remedies(findings)):
-                if self.directory.read_conf() is None:
-                    raise RefusedError("There is no corosync.conf yet.", next_step="Create one with `corotui apply`.")
-                rollout = await self.rollout.refresh_plan()
+            if any(remedy.rolls_out for remedy in runnable_remedies(findings)):
+                rollout = await self._plan_rollout(accepted_addresses(findings))
                 summary += rollout.summary
             return FixPlan(
                 tuple(findings),
@@ -213,6 +217,16 @@ class Fixes(Operations):
                 warnings=forecast.warnings,
                 assumed=forecast.assumed,
             )
+
+    async def _plan_rollout(self, addresses: Mapping[tuple[str, int], str]) -> Plan:
+        conf = self.directory.read_conf()
+        if conf is None:
+            raise RefusedError("There is no corosync.conf yet.", next_step="Create one with `corotui apply`.")
+        if not addresses:
+            return await self.rollout.refresh_plan()
+        await self.nodes.refresh_facts()  # those of the console may be older than the new addresses
+        edited = set_addresses(parse(conf), addresses).document
+        return await self.rollout.plan_request(ConfRequest(edited.data, "Change of addresses"))
 
     async def _predict(self, remedies: Sequence[Remedy]) -> FixForecast:
         shells = await self.rollout.open_with_facts()
@@ -249,6 +263,7 @@ class Fixes(Operations):
         if fixed and outcome.status in (RolloutStatus.FAILED, RolloutStatus.UNDONE):
             record_failed_rollout(self.directory, fixed, outcome)
         if fixed and outcome.status is RolloutStatus.DONE:
+            record_declarations(self.directory, plan.remedies)
             await note_fixes(await self.shells.connected(), fixed, began)
         return outcome
 
@@ -271,6 +286,14 @@ class Fixes(Operations):
             shown = plan.rollout if plan.proposed_conf is None else self._save_proposed_conf(plan.rollout)
             remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
             return await self.rollout.execute(remainder, refresh=refresh)
+
+    async def run_commands(self, approved: Approved[FixPlan], plan_again: Callable[[], Awaitable[FixPlan]]) -> bool:
+        """Run only the remedies of a plan that was made elsewhere. Return False if they were stopped."""
+        async with self.store.busy("applying the change"), self.shells.locked("fix") as recorder:
+            recorder.raise_conflicts(ANY_CHANGE)
+            await verify(approved, plan_again)
+            await self._run_remedies(approved.plan.remedies, recorder.lock, ProgressKind.FIX, "Fixing")
+            return not self.store.stop_requested()
 
     async def _start_repaired_nodes(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
         """Start the daemons after the remedies have run, provided that the approval still covers the start."""

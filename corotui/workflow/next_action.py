@@ -201,6 +201,7 @@ def _rollout(state: WorkflowState) -> NextAction:
 _CHECK_DEVICES = NextAction("Check the devices", NextActionKind.CHECK_DEVICES)
 _ADD_DEVICES = NextAction("Add fence devices", NextActionKind.ADD_DEVICES)
 _FENCING_ACTIONS = {
+    FencingStage.PROXMOX: replace(_ADD_DEVICES, reason="Proxmox VE needs no fence devices."),
     FencingStage.NO_PACEMAKER: NextAction("Add Pacemaker", NextActionKind.CHOOSE_PACEMAKER),
     FencingStage.NOT_RUNNING: replace(_ADD_DEVICES, reason="Start Pacemaker in the Rollout step first."),
     FencingStage.UNREAD: _CHECK_DEVICES,

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 
 from corotui.changes.config.members import MemberRegistry
 from corotui.cluster.events import Connection, Event, EventSink, NodeState
-from corotui.cluster.model import Cluster, Node
+from corotui.cluster.model import Cluster, Node, host_fault
+from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
 from corotui.engine.site import Site
 from corotui.errors import CorotuiError, NodeUnreachableError
@@ -54,7 +55,21 @@ class NodeShells:
         return self._connections
 
     def _connect(self, cluster: Cluster, report: EventSink) -> Connections:
-        return Connections(cluster, known_hosts=self._directory.known_hosts, prompter=self._prompter, report=report)
+        return Connections(
+            cluster,
+            known_hosts=self._directory.known_hosts,
+            prompter=self._prompter,
+            report=report,
+            former_hosts=self._former_hosts,
+        )
+
+    def _former_hosts(self, name: str) -> list[str]:
+        """Return a node's recorded SSH host, and its addresses in corosync.conf."""
+        hosts = [record.node.host for record in MemberRegistry(self._directory).records() if record.node.name == name]
+        for entry in conf_nodes(parse(self._store.state.conf or b"")):
+            if entry.name == name:
+                hosts += entry.addresses.values()
+        return [host for host in dict.fromkeys(hosts) if not host_fault(host)]
 
     def _reachable_nodes(self, nodes: tuple[Node, ...]) -> tuple[Node, ...]:
         """Return the nodes in cluster.toml, plus former members and nodes whose removal is proposed."""

@@ -100,8 +100,8 @@ class Pull(Operations):
     async def plan(self, source: str = "") -> PullPlan:
         """Read the nodes' corosync.conf, and log in to the nodes that it adds. Only their host keys are stored.
 
-        `source` selects the node to copy from. Without it, all listed nodes must have the same file, or RefusedError is
-        raised. Raises UsageError for an unknown node.
+        `source` selects the node to copy from. Without it, all listed nodes must have the same file or an outdated one,
+        or RefusedError is raised. Raises UsageError for an unknown node.
         """
         if self.state.member_edit is not None:
             raise RefusedError("A membership change is pending.", next_step="Roll it out or discard it first.")
@@ -173,7 +173,8 @@ class Pull(Operations):
             retired = self._removed_nodes(Nodelist.of(self.state.conf), Nodelist.of(_prevailing_conf(facts)))
             names = tuple(name for name in names if all(node.name != name for node in retired))
         raise_all(error for name, error in unreachable.items() if name in names)
-        return _only_version({name: conf for name, conf in files.items() if name in names}, names)
+        files = {name: conf for name, conf in files.items() if name in names}
+        return _only_version(_without_outdated(files, _prevailing_conf(facts)), names)
 
     def _removed_nodes(self, old: Nodelist, new: Nodelist) -> tuple[Node, ...]:
         """Return the nodes in cluster.toml that `new` does not list, except those that were never configured."""
@@ -233,6 +234,12 @@ def _prevailing_conf(facts: Mapping[str, NodeFacts]) -> bytes | None:
         if not found.corosync.sample and (conf := complete_conf(name, found))
     }
     return prevailing(files, [name for name, found in facts.items() if found.corosync.running])
+
+
+def _without_outdated(files: Mapping[str, bytes], prevailing_conf: bytes | None) -> dict[str, bytes]:
+    """Return the files without those of the nodes that have missed a change of the majority."""
+    current = Nodelist.of(prevailing_conf).version
+    return {name: conf for name, conf in files.items() if Nodelist.of(conf).version >= current}
 
 
 def _only_version(files: Mapping[str, bytes], names: Sequence[str]) -> bytes:

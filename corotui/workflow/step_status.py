@@ -204,6 +204,7 @@ def _is_applied(state: WorkflowState) -> bool:
 
 
 _FENCING_STATUS = {
+    FencingStage.PROXMOX: (StepState.DONE, "by Proxmox HA"),
     FencingStage.NO_PACEMAKER: (StepState.TODO, "needs Pacemaker"),
     FencingStage.NOT_RUNNING: (StepState.TODO, ""),
     FencingStage.UNREAD: (StepState.TODO, ""),

@@ -77,6 +77,7 @@ def test_name_of_command_selects_troff_even_if_a_page_has_that_name(run: Command
         (["fenced"], "troubleshooting/a-node-was-fenced"),
         (["remove", "a", "node"], "members"),
         (["switchover"], "actions"),
+        (["change", "IP", "address", "of", "a", "node"], "addresses"),
         (["forcing quorum"], "no-quorum/force-quorum-if-the-other-node-is-dead"),
     ],
 )

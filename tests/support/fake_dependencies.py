@@ -33,7 +33,7 @@ class FakeConnections:
         """The event sink that the workflow passed in."""
 
     def __call__(
-        self, cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink
+        self, cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink, former_hosts: object = None
     ) -> FakeConnections:
         self.made += 1
         self.known |= {node.name for node in cluster.nodes}

@@ -173,3 +173,11 @@ def test_proxmox_nodes_are_reached_at_their_management_addresses() -> None:
         candidate_nodes(nodelist.entries[1], [seed], nodelist, {"node1": facts}, [], {"node1"})[0].host == "192.0.2.4"
     )
     assert [node.hosts[0] for node in listed_nodes(nodelist.entries, seed, facts)] == ["192.0.2.1", "192.0.2.4"]
+
+
+@pytest.mark.parametrize(("third", "code"), [(1, 0), (9, 4)], ids=["missed a change", "has a newer file"])
+def test_pull_takes_the_newer_file_of_the_majority(run: CommandLine, path: Path, third: int, code: int) -> None:
+    files = [b"totem {\n version: 2\n config_version: %d\n}\n" % number for number in (5, 5, third)]
+    set_node_files(*files)
+    run("pull", path.parent, code=code)
+    assert path.read_bytes() == (OURS if code else files[0])

@@ -12,6 +12,7 @@ from corotui.changes.config.proxmox.steps import ProxmoxSteps
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.semantic_diff import CRYPTO_OPTIONS
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
@@ -88,16 +89,17 @@ class VersionRaise:
 
 @dataclass(frozen=True, slots=True)
 class LinkMove:
-    """A change of link settings without downtime: one reload removes the links, and a second adds them again."""
+    """A change without downtime: one reload removes links or absent nodes, and a second adds them again."""
 
     links: tuple[int, ...]
     conf: bytes = field(repr=False)
-    """The intermediate corosync.conf, which omits the links whose settings are being changed."""
+    """The intermediate corosync.conf, which omits the links or nodes that are being changed."""
+    nodes: tuple[str, ...] = ()
 
     @property
     def subject(self) -> str:
-        """The links as a phrase, such as "link 1"."""
-        return format_links(self.links)
+        """The links or nodes as a phrase, such as "link 1"."""
+        return format_list(self.nodes) if self.nodes else format_links(self.links)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +199,10 @@ class Plan:
     field is also set in the first rollout, which only removes the links."""
     links_back: tuple[int, ...] = ()
     """The links that the previous rollout removed and that this rollout adds again."""
+    nodes_out: tuple[str, ...] = ()
+    """In both rollouts of a change of absent nodes: the nodes that are not in the nodelist between the two."""
+    broken_links: tuple[int, ...] = ()
+    """The links that are down already, and that this rollout does not wait for."""
     report: PlanReport = field(default_factory=PlanReport)
     warnings: tuple[str, ...] = ()
     failed_checks: tuple[Refusal, ...] = ()
@@ -268,7 +274,7 @@ class Plan:
         order = [*self.node_names.values()]  # the nodelist order, which may differ from the restart order
         names = sorted(self.names, key=lambda name: order.index(name) if name in order else -1)
         ring = ring_from_conf(names, self.node_names, self.conf, release, absent=self.members.absent)
-        return replace(ring, needs_device=False)
+        return replace(ring, needs_device=False, broken_links=self.broken_links)
 
     @property
     def is_empty(self) -> bool:

@@ -50,6 +50,7 @@ _NOT_STORED = (
 """The plan fields that the journal omits, because they are needed only for approval or are stored elsewhere."""
 _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "additions": lambda additions: decode(Additions, additions),
+    "broken_links": tuple,
     "conf_action": ConfAction,
     "expectation": lambda expectation: expectation and decode(Expectation, expectation),
     "key_action": KeyAction,
@@ -61,6 +62,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "missing_directories": tuple,
     "node_names": lambda names: {int(number): name for number, name in names.items()},
     "nodes": lambda nodes: tuple(_decode(NodePlan, node) for node in nodes),
+    "nodes_out": tuple,
     "order": StartOrder,
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
     "proxmox": lambda steps: steps and decode(ProxmoxSteps, steps),

@@ -27,7 +27,6 @@ from corotui.monitor.model import Ring
 from corotui.monitor.qdevice import Certificate, QdeviceReport
 from corotui.monitor.qnetd import DATABASE
 from corotui.patterns import regex
-from corotui.stack.facts.gather import PROXMOX
 from corotui.stack.facts.interface_stack import is_host_internal
 from corotui.stack.facts.model import IpAddress, NodeFacts
 
@@ -327,13 +326,14 @@ def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
     return DeviceConf(document.data, tuple(notes))
 
 
-def without_device(conf: bytes) -> DeviceConf:
+def without_device(conf: bytes, *, is_proxmox: bool = False) -> DeviceConf:
     """Return corosync.conf without a quorum device. Raises UsageError if the file cannot be edited.
 
-    A two-node cluster gets `two_node`, because otherwise neither node could keep quorum alone.
+    A two-node cluster gets `two_node`, because otherwise neither node could keep quorum alone. Proxmox VE does
+    not, because it relies on the loss of quorum to fence a node.
     """
     document = edit.remove_sections(parse(conf), "quorum.device").document
-    if len(conf_nodes(document)) != 2 or option_value(document, "quorum.two_node") is not None:
+    if is_proxmox or len(conf_nodes(document)) != 2 or option_value(document, "quorum.two_node") is not None:
         return DeviceConf(document.data)
     document = edit.set_option(document, "quorum.two_node", "1").document
     note = "Set two_node: 1, so that one node keeps quorum if the other fails. This requires fencing."
@@ -417,12 +417,6 @@ def raise_if_refused(
             if cluster_name
             else "A quorum device needs totem.cluster_name, which corosync.conf does not set.",
             next_step="Set cluster_name in the totem section and run `corotui apply` first.",
-        )
-    proxmox = [name for name, node in facts.items() if PROXMOX in node.managers]
-    if proxmox:
-        raise RefusedError(
-            f"Proxmox VE manages corosync.conf on {joined(proxmox)}, so the quorum device must be managed with pvecm.",
-            next_step="Run `pvecm qdevice setup HOST` or `pvecm qdevice remove` on a node, then run `corotui pull`.",
         )
     other = [name for name, node_facts in facts.items() if node_facts.service_manager is not ServiceManager.SYSTEMD]
     if other:

@@ -9,7 +9,7 @@ from functools import partial
 
 from corotui.changes.config.members import MemberRegistry
 from corotui.cli import exit_codes
-from corotui.cli.commands.rollout import prepare_setup
+from corotui.cli.commands.rollout import prepare_setup, show_plan
 from corotui.cli.commands.services import prepare_request
 from corotui.cli.gate import Change, Gate, overrides_from, run_command
 from corotui.cli.node_arguments import listed_nodes
@@ -25,6 +25,7 @@ from corotui.engine.requests import KeyRotationRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.proxmox_join import ProxmoxJoin
 from corotui.workflow.workflow import Workflow
 
 
@@ -62,6 +63,11 @@ async def _change(
     async def prepare(workflow: Workflow) -> Change[FixPlan]:
         await propose(workflow)
         workflow.require_reachable()
+        join = ProxmoxJoin(workflow, workflow.directory, workflow.fixes, workflow.pull)
+        if join.is_needed:
+            plan = await join.plan()
+            show_plan(args, out, plan, ())
+            return Change(plan, join.execute)
         return await prepare_setup(workflow, args, out)
 
     async def work(gate: Gate) -> Outcome:

@@ -67,7 +67,7 @@ async def prepare_setup(workflow: Workflow, args: argparse.Namespace, out: Outpu
     await asyncio.gather(workflow.connect_all(), workflow.import_part("fixes"))
     setup = await workflow.fixes.plan_setup()
     edit = workflow.state.member_edit
-    _show(args, out, setup, edit.notes if edit else ())
+    show_plan(args, out, setup, edit.notes if edit else ())
     return Change(setup, partial(workflow.fixes.execute, refresh=False), "" if setup.is_empty else PROCEED)
 
 
@@ -77,12 +77,13 @@ async def prepare_conf(
     """Plan and print the rollout of a file that replaces the directory's corosync.conf."""
     rollout = await workflow.rollout.plan_request(request)
     workflow.require_reachable()
-    _show(args, out, as_fix_plan(rollout), [f"{request.title}:"])
+    show_plan(args, out, as_fix_plan(rollout), [f"{request.title}:"])
     question = PROCEED if always_prompt or not rollout.is_empty else ""
     return Change(rollout, partial(workflow.rollout.execute, refresh=False), question)
 
 
-def _show(args: argparse.Namespace, out: Output, shown: FixPlan, heading: Sequence[str]) -> None:
+def show_plan(args: argparse.Namespace, out: Output, shown: FixPlan, heading: Sequence[str]) -> None:
+    """Print the plan of a change. A dry run also prints it as JSON."""
     if args.dry_run:
         out.document(plan_document(shown))
     if args.dry_run or not shown.is_empty:

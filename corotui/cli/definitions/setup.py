@@ -64,18 +64,22 @@ def adopt(parser: Parser) -> None:
 
 @GROUP.command(
     module="login",
-    summary="Change the SSH user, key or sudo setting of all nodes",
+    summary="Change the SSH user, key, sudo setting or host of nodes",
     description="""Writes the settings to the [ssh] table of cluster.toml, where they replace the settings of single
 nodes. Then logs in to each node to verify them. Nothing is changed on the nodes.""",
     examples={
         "corotui set-login db --sudo": "Use sudo on all nodes",
         "corotui set-login db --user admin --key ~/.ssh/db": "Log in as another user",
+        "corotui set-login db --moved db2=10.0.0.22": "Log in to db2 at its new address",
     },
 )
 def set_login(parser: Parser) -> None:
     add_cluster_arguments(parser)
     parser.add_argument("--user", metavar="USER", help="SSH user")
     parser.add_argument("--key", metavar="FILE", help="SSH private key")
+    parser.add_argument(
+        "--moved", action="append", default=[], metavar="NODE=HOST", help="new SSH host of a node; may be repeated"
+    )
     sudo = parser.add_mutually_exclusive_group()
     add_flag(sudo, "--sudo", default=None, help="use sudo to become root")
     sudo.add_argument("--no-sudo", dest="sudo", action="store_false", default=None, help="do not use sudo")

@@ -29,6 +29,7 @@ from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
 
 _INTRODUCTIONS = {
+    FencingStage.PROXMOX: ("Proxmox VE uses a watchdog. A node with HA guests resets itself when it loses quorum.",),
     FencingStage.NO_PACEMAKER: (
         "Fencing is done by Pacemaker, which the nodes do not have.",
         "Enter adds Pacemaker in the Software step. The rollout then starts it.",
@@ -108,6 +109,8 @@ class FencingPane(StepPane):
         not_running = ""
         if fencing_stage(state) in (FencingStage.NO_PACEMAKER, FencingStage.NOT_RUNNING):
             not_running = "Pacemaker is not running."
+        elif fencing_stage(state) is FencingStage.PROXMOX:
+            not_running = "Proxmox VE needs no fence devices."
         interrupted = "A change was interrupted. Press Enter to recover it." if state.recoverable else ""
         reason = self.console.refusal() or not_running or interrupted
         no_device = "" if fence_devices(state) else "The cluster has no fence device."

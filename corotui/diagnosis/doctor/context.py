@@ -75,6 +75,8 @@ class DiagnosisContext:
     """The findings of the checks that have already run."""
     history: tuple[RingEvent, ...] = ()
     """The events that the monitor has recorded. They are read only while a node is unreachable."""
+    declared: Mapping[str, float] = field(default_factory=dict)
+    """When the operator has declared nodes dead, by their names in Pacemaker."""
 
     @property
     def stored(self) -> tuple[StoredData, ...]:

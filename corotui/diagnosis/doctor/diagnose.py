@@ -37,8 +37,10 @@ from corotui.diagnosis.doctor.causes import (
     pacemaker,
     packets,
     proxmox,
+    proxmox_nodes,
     qnetd,
     quorum,
+    readdressed,
 )
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.details import MAX_EVIDENCE, with_details
@@ -92,8 +94,9 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     _injected(InjectedFaultKind.KILLED),
     _injected(InjectedFaultKind.STANDBY),
     _per_node(failover_test.expired_table, lambda node: node.reachable),
-    # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
-    proxmox.removed_nodes,
+    # Nothing else is reported or offered for a node that does not belong to the cluster.
+    _per_node(proxmox_nodes.non_members, lambda node: True),
+    _per_node(proxmox_nodes.diverged, lambda node: node.reachable),
     _per_node(files.not_a_member, lambda node: node.has_complete_facts),
     # On Proxmox VE, these causes would otherwise get a fix that pmxcfs undoes or that cannot work.
     proxmox.local_edit,
@@ -117,6 +120,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     partial(general_checks.other_findings, severity=Severity.ERROR),
     network.duplicate_address,
     # Root's SSH keys are in /etc/pve, so pmxcfs can explain an unreachable node.
+    _per_node(proxmox_nodes.unfinished_join, lambda node: True),
     proxmox.daemon_faults,
     # The corosync daemon.
     _per_node(daemon.unreachable, lambda node: not node.reachable),
@@ -135,6 +139,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     # A node's network configuration.
     network.firewall_while_hung,
     _per_node(network.address_gone, lambda node: bool(node.facts.interfaces)),
+    readdressed.readdressed,
     _per_node(network.address_misplaced, lambda node: node.reachable),
     _per_node(network.route_missing, lambda node: bool(node.routes)),
     _per_node(network.route_wrong, lambda node: bool(node.ways)),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from enum import Enum, auto
@@ -33,6 +33,7 @@ from corotui.diagnosis.doctor.explanations import subjects
 from corotui.diagnosis.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
 from corotui.diagnosis.doctor.life_probes import QnetdQuery, probe_missing, query_qnetd_of
 from corotui.diagnosis.doctor.pacemaker.gather import with_pacemaker_evidence
+from corotui.diagnosis.doctor.remedies import is_removed
 from corotui.diagnosis.doctor.survey import survey
 from corotui.diagnosis.doctor.traffic import suspects_packet_loss
 from corotui.errors import CorotuiError
@@ -97,6 +98,7 @@ async def examine(
     agents: Agents = Agents.FENCE,
     query_qnetd: QnetdQuery | None = None,
     read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
+    declared: Mapping[str, float] | None = None,
     stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
     on_gathered: Callable[[], None] = lambda: None,
@@ -132,8 +134,11 @@ async def examine(
             wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
         context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional, stored)
         if not all(node.reachable for node in nodes):
-            context = replace(context, history=await asyncio.to_thread(read_history))
-        return context, await asyncio.to_thread(diagnose_against, context, baseline)
+            context = replace(context, history=await asyncio.to_thread(read_history), declared=declared or {})
+        # A removed node has only its own old file, and there is no directory that could be out of date.
+        has_removed = any(node.reachable and is_removed(context, node) for node in nodes)
+        known = None if is_conf_from_node and has_removed else baseline
+        return context, await asyncio.to_thread(diagnose_against, context, known)
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))

@@ -31,6 +31,7 @@ from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.pacemaker.codes import DEVICE_DOWN, RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
 from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pmxcfs import DIVERGED
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -75,7 +76,7 @@ class _Urgency(IntEnum):
 _IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
 """The steps that are right whatever Pacemaker is doing."""
 _URGENCIES = {
-    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE), _Urgency.HARM),
+    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE, DIVERGED), _Urgency.HARM),
     **dict.fromkeys((CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
     data.DISK_FULL: _Urgency.SPACE,
     **dict.fromkeys(

@@ -48,7 +48,8 @@ _CODES = {
     Part.DEVICE_VOTE: "qdevice-not-connected qdevice-vote-not-cast qdevice-no-vote",
     Part.QUORUM: "majority-lost quorum-unknown waits-for-all",
     Part.DIRECTORY: "changed-on-nodes",
-    Part.PMXCFS: "pmxcfs-stopped pmxcfs-frozen pmxcfs-out-of-sync pmxcfs-blocked pmxcfs-conf-differs pmxcfs-local-mode",
+    Part.PMXCFS: "pmxcfs-stopped pmxcfs-frozen pmxcfs-out-of-sync pmxcfs-blocked pmxcfs-conf-differs pmxcfs-local-mode "
+    "pmxcfs-diverged proxmox-join-unfinished",
     Part.PACEMAKER: "pacemaker-stopped pacemaker-not-joined pacemaker-unknown pacemaker-configuration-invalid "
     "pacemaker-maintenance node-maintenance node-offline node-unhealthy shutdown-blocked resources-off",
     Part.STANDBY: "node-standby",

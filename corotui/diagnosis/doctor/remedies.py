@@ -138,7 +138,7 @@ def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -
 def _may_be_added(remedy: Remedy) -> bool:
     """The operator must choose a fix that changes all nodes, or that can lose data."""
     is_dead = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
-    return remedy.action != RollOut() and not is_dead and not remedy.rebuilds
+    return not remedy.rolls_out and not is_dead and not remedy.rebuilds
 
 
 def _waits_for_quorum(remedy: Remedy) -> bool:

@@ -12,11 +12,13 @@ from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, Pace
 from corotui.diagnosis.doctor.causes import data, dead_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.monitor.membership import MAJORITY_LOST
+from corotui.monitor.pmxcfs import DIVERGED
 from corotui.monitor.service_probes import PROBE_FAILED
 
 _DURING_SPLIT = (
     "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
 )
+_DIVERGED = "This fix could merge the two versions of /etc/pve. Choose one of them first."
 
 Offer = Callable[[DiagnosisContext, Sequence[Finding], Finding], tuple[Remedy, ...]]
 """Returns the remedies of the finding, which is one of the given findings."""
@@ -26,6 +28,7 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
     """Return the findings, with the reason in place of each remedy against which there is evidence."""
     unprepared = data.nodes_to_repair_first(context)
     is_split = any(finding.code == SPLIT_BRAIN for finding in findings)
+    has_diverged = any(finding.code == DIVERGED for finding in findings)
     checked = []
     for finding in findings:
         remedies = []
@@ -38,6 +41,8 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
                 remedies.append(Remedy(f"first repair the database on {node}", node))
             elif remedy.is_automatic and is_split:  # it could merge partitions that have diverged
                 remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
+            elif remedy.is_automatic and has_diverged:
+                remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DIVERGED))
             else:
                 remedies.append(remedy)
         checked.append(replace(finding, remedies=tuple(remedies)))
@@ -72,6 +77,7 @@ _OFFERS: tuple[Offer, ...] = (
     _only_without_cause,
     _forced_quorum,
     dead_nodes.offer_power,
+    dead_nodes.offer_acceptance,
     dead_nodes.offer_declaration,
     data.offer_release,
 )

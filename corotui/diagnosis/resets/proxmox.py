@@ -39,7 +39,7 @@ proxmox_ha() {
 if is_proxmox || grep -qs " /etc/pve fuse" "$PROC/mounts"; then
   pve_node=$(uname -n)
   pve_node=${pve_node%%.*}
-  pve_state=$(pmxcfs_state 2>/dev/null </dev/null)
+  pve_state=$({ pmxcfs_state; pmxcfs_contents; } 2>/dev/null </dev/null)
   section pmxcfs printf %s "$pve_state"
   section proxmox-ha proxmox_ha
   if printf '%s\\n' "$pve_state" | grep -q '^members '; then

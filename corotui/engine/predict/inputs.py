@@ -281,6 +281,8 @@ class ServiceActions:
     """The settings that change in the running cluster."""
     moved_links: tuple[int, ...] = ()
     """The links that one reload removes and a second reload adds again, which avoids a restart."""
+    moved_nodes: tuple[str, ...] = ()
+    """The same for nodes that are not members."""
 
 
 def choose_service_actions(inputs: PlanInputs) -> ServiceActions:

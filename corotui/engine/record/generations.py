@@ -31,6 +31,8 @@ class GenerationNote(StrEnum):
     """Marks a corosync.conf that was found running on the nodes and was not rolled out from this directory."""
     LINKS_OUT = "on the way to new values of links"
     """Marks the intermediate corosync.conf of a link change, which omits links that the next generation adds again."""
+    NODES_OUT = "on the way to new addresses of nodes"
+    """The same for absent nodes that get new addresses."""
     RECORD_LOST = "from before state.db was lost"
     """The generation's file exists, but its record in state.db was lost."""
     ROLLED_BACK = "restored by a rollback"
@@ -40,6 +42,7 @@ class GenerationNote(StrEnum):
 _REMARKS: dict[str, str] = {
     GenerationNote.AS_FOUND: "found on the nodes",
     GenerationNote.LINKS_OUT: "intermediate step of a link change",
+    GenerationNote.NODES_OUT: "intermediate step of an address change",
     GenerationNote.RECORD_LOST: "recovered after state.db was lost",
     GenerationNote.ROLLED_BACK: "restored by a rollback",
 }
@@ -99,6 +102,12 @@ class GenerationStore:
         """
         recorded = self._recorded()
         return conf is not None and bool(recorded) and recorded[-1].sha256 == sha256_of(conf)
+
+    @property
+    def has_nodes_out(self) -> bool:
+        """True if a change of addresses has removed nodes, and has not added them again."""
+        recorded = self._recorded()
+        return bool(recorded) and recorded[-1].note == GenerationNote.NODES_OUT
 
     def rolled_back_form(self, conf: bytes | None) -> bytes | None:
         """Return the file that the nodes have if a rollback gave `conf` a higher config_version, otherwise `conf`."""

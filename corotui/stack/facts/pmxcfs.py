@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import field
 from enum import StrEnum
 from ipaddress import ip_address
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
 from corotui.patterns import regex
@@ -23,6 +24,8 @@ SYNC_LIMIT: Final = 10
 """Seconds after which a synchronization counts as blocked. It normally takes a fraction of a second."""
 _RECONNECT_LIMIT = 15  # seconds after corosync's start; pmxcfs reconnects every 6 s (pve-cluster 9.1, loop.c)
 _LINE = regex(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
+_CERTIFICATE = regex(r"nodes/([\w.-]{1,255})/pve-ssl\.pem", re.ASCII)
+_GUEST_ID = regex(r"[0-9]{1,9}")
 _COPY = regex(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
 
 
@@ -72,11 +75,35 @@ class Pmxcfs:
     """The config_version of /etc/corosync/corosync.conf; None if unknown."""
     error: str = ""
     """The error message from reading /etc/pve, if there was one."""
+    writes: int | None = None
+    """The number of writes to the database. The monitor reads neither this nor the following fields."""
+    guests: Mapping[str, str] | None = field(default=None, hash=False)
+    """The node of each guest, by the guest's ID."""
+    certified: tuple[str, ...] | None = None
+    """The nodes that have a certificate, which is the last result of a join."""
 
     @property
     def conf_differs(self) -> bool:
         """True if both copies of corosync.conf could be read, and they differ."""
         return bool(self.conf_sha256 and self.local_sha256) and self.conf_sha256 != self.local_sha256
+
+
+def describe_overwrite(node: str, own: Pmxcfs | None, members: Iterable[Pmxcfs | None]) -> str:
+    """Return a warning if the /etc/pve of a node outside the cluster would replace that of the quorate members, or "".
+
+    pmxcfs keeps the whole database with the most writes (`dcdb_select_leader` in its dcdb.c). A node can have more than
+    the members only if it has had quorum without them.
+    """
+    known = [member for member in members if member is not None and member.writes is not None]
+    if own is None or own.writes is None or own.state is PmxcfsState.STANDALONE or not known:
+        return ""
+    if any(own.writes <= (member.writes or 0) for member in known):
+        return ""
+    text = f"When {node} joins, its /etc/pve will replace that of the members, because it has had more writes."
+    lost = set(known[0].guests or ()) - set(own.guests or ())
+    if lost and own.guests is not None:
+        text += f" The configuration of {format_guests(lost)} would be lost."
+    return text
 
 
 def parse_pmxcfs(text: str) -> Pmxcfs | None:
@@ -99,7 +126,28 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
         local_sha256=local_sha256,
         local_version=local_version,
         error=one_line(lines.get("error", ""), limit=200).strip(),
+        writes=_number(lines.get("writes", "")),
+        guests=_parse_guests(lines.get("guests", "")),
+        certified=tuple(_CERTIFICATE.findall(lines["certificates"])[:MAX_NODES]) if "certificates" in lines else None,
     )
+
+
+def _parse_guests(text: str) -> dict[str, str] | None:
+    """Parse /etc/pve/.vmlist, which has no `ids` without guests."""
+    listed = as_object(load_json(text))
+    if not listed:
+        return None
+    guests = {}
+    for number, guest in as_object(listed.get("ids")).items():
+        if _GUEST_ID.fullmatch(number):
+            guests[number] = one_line(str(as_object(guest).get("node", "")), limit=255)
+    return guests
+
+
+def format_guests(ids: Iterable[str]) -> str:
+    """Return a phrase such as "guests 100 and 101"."""
+    ordered = sorted(ids, key=int)
+    return f"{'guest' if len(ordered) == 1 else 'guests'} {format_list(ordered, most=8)}"
 
 
 def _state(lines: Mapping[str, str], members: Mapping[str, object]) -> PmxcfsState:
@@ -115,7 +163,7 @@ def _state(lines: Mapping[str, str], members: Mapping[str, object]) -> PmxcfsSta
         return PmxcfsState.SYNCING if _is_reconnecting(lines) else PmxcfsState.READ_ONLY
     if "left" in lines:
         return PmxcfsState.FAILED
-    waited = _seconds(lines.get("syncing", ""))
+    waited = _number(lines.get("syncing", ""))
     if waited is None:
         return PmxcfsState.OK
     return PmxcfsState.BLOCKED if waited >= SYNC_LIMIT else PmxcfsState.SYNCING
@@ -131,11 +179,11 @@ def _state_without_cluster(lines: Mapping[str, str]) -> PmxcfsState:
 
 
 def _is_reconnecting(lines: Mapping[str, str]) -> bool:
-    age = _seconds(lines.get("corosync-age", ""))
+    age = _number(lines.get("corosync-age", ""))
     return age is not None and age < _RECONNECT_LIMIT
 
 
-def _seconds(text: str) -> int | None:
+def _number(text: str) -> int | None:
     return int(text) if re.fullmatch(r"-?[0-9]{1,12}", text) else None
 
 

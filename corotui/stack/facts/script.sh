@@ -182,6 +182,7 @@ pmxcfs() {
     found=$(pmxcfs_state)
     printf '%s\n' "$found"
     ! printf '%s\n' "$found" | grep -q '^shared ' || readable=yes
+    pmxcfs_contents 2>/dev/null
 }
 
 shared_conf() { found=$(pve_limit 3 head -c 262145 "$ETC/pve/corosync.conf" && echo .) && printf %s "${found%.}" | base64; }

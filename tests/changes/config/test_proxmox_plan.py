@@ -10,12 +10,17 @@ import pytest
 
 from corotui.changes.actions.planner import plan_action
 from corotui.changes.actions.requests import StandbyRequest
+from corotui.changes.config.members import MemberRecord, MemberRequest, MemberState
 from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.members import MemberPlanner
+from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
+from corotui.changes.config.proxmox.database import SAVE_DATABASE
 from corotui.changes.config.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
+from corotui.cluster.model import Node
 from corotui.conf.document import config_version, parse
 from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.approve.refusal import Override, Refusal
@@ -24,7 +29,7 @@ from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import PlanOptions, ServiceRequest
 from corotui.monitor.model import NodeView, Ring
-from corotui.ssh.fanout import Shells
+from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from tests.support.rollout.plan_builder import (
@@ -151,10 +156,10 @@ def test_removal_of_a_running_node_is_refused() -> None:
     assert "`pvecm delnode node3`" in refusal.next_step
 
 
-def test_new_node_is_refused_with_the_pvecm_command() -> None:
+def test_new_node_is_refused_in_a_rollout() -> None:
     (refusal,) = proxmox_refusals(plan(ring_conf(4)))
     assert (refusal.node, refusal.override) == ("node4", None)
-    assert "`pvecm add node1 --link0 10.0.0.4`" in refusal.next_step
+    assert "`corotui member add HOST`" in refusal.next_step
 
 
 def test_creating_a_cluster_is_refused() -> None:
@@ -163,12 +168,10 @@ def test_creating_a_cluster_is_refused() -> None:
     assert "`pvecm create db`" in refusal.next_step
 
 
-@pytest.mark.parametrize(
-    ("running", "new", "command"), [(CONF, with_device(CONF), "setup arbiter"), (with_device(CONF), CONF, "remove")]
-)
-def test_quorum_device_changes_are_refused(running: bytes, new: bytes, command: str) -> None:
-    (refusal,) = proxmox_refusals(plan(new, all_on_proxmox(everywhere(running))))
-    assert f"`pvecm qdevice {command}`" in refusal.next_step
+@pytest.mark.parametrize(("running", "new"), [(CONF, with_device(CONF)), (with_device(CONF), CONF)])
+def test_change_of_the_quorum_device_is_published_like_any_other(running: bytes, new: bytes) -> None:
+    result = plan(new, all_on_proxmox(everywhere(running)))
+    assert (proxmox_refusals(result), publishing_nodes(result)) == ([], [("node1",)])
 
 
 @pytest.mark.parametrize("state", ["stopped", "frozen", "blocked", "failed", "local"])
@@ -189,7 +192,7 @@ def test_directory_that_missed_a_change_by_pvecm_is_refused() -> None:
 
 
 def test_outdated_directory_is_only_advised_to_pull() -> None:
-    result = plan(CONF, all_on_proxmox(everywhere(with_device(RELOADED))))
+    result = plan(CONF, all_on_proxmox(everywhere(RELOADED.replace(b"name: node3", b"name: node9"))))
     (advice,) = [
         refusal.next_step for refusal in with_outdated_directory(result, CONF, ()).refusals if refusal.next_step
     ]
@@ -252,9 +255,9 @@ def test_start_arms_ha_only_when_all_nodes_run() -> None:
     assert with_ha_resume(service_plan(HEALTHY, "start"), [stop]).changes_nothing, "the operator has armed HA"
 
 
-def test_removed_node_is_added_again_with_pvecm() -> None:
+def test_removed_node_is_added_again_only_after_a_reinstallation() -> None:
     alone = all_on_proxmox({"node1": on_node("node1", CONF, CONF, (1,))}, None, PmxcfsState.READ_ONLY)
-    assert "`pvecm add`" in plan(ring_conf(1), alone).report.revert
+    assert "reinstallation" in plan(ring_conf(1), alone).report.revert
 
 
 async def test_everyday_action_is_refused() -> None:
@@ -263,3 +266,35 @@ async def test_everyday_action_is_refused() -> None:
     assert [(refusal.code, "ha-manager" in refusal.next_step) for refusal in action.refusals] == [
         ("no-pacemaker", True)
     ]
+
+
+def with_contents(node: NodeSnapshot, writes: int, guests: Mapping[str, str] | None) -> NodeSnapshot:
+    ha = node.stack.proxmox
+    ha = replace(ha, pmxcfs=replace(ha.pmxcfs, writes=writes, guests=guests))
+    return replace(node, stack=replace(node.stack, proxmox=ha))
+
+
+def with_stopped_node(writes: int) -> dict[str, NodeSnapshot]:
+    members = all_on_proxmox(everywhere(names=NAMES[:2]))
+    nodes = {name: with_contents(node, 100, {"110": "node1", "120": "node3"}) for name, node in members.items()}
+    stopped = on_proxmox(on_node("node3", CONF), None, PmxcfsState.READ_ONLY)
+    return nodes | {"node3": with_contents(stopped, writes, {"120": "node3"})}
+
+
+@pytest.mark.parametrize(("writes", "is_refused"), [(90, False), (100, False), (101, True)])
+def test_start_is_refused_if_the_node_would_overwrite_etc_pve(writes: int, is_refused: bool) -> None:
+    nodes = with_stopped_node(writes)
+    for result in (service_plan(nodes, "start", "node3"), plan(CONF, nodes)):
+        assert ("pmxcfs-diverged" in codes(result)) is is_refused
+        assert all("110" in refusal.what for refusal in result.refusals)
+        assert result.proxmox.backups == ("node3", "node1")
+
+
+def test_removal_saves_the_database_and_lists_the_stranded_guests() -> None:
+    members = {name: node for name, node in with_stopped_node(90).items() if name != "node3"}
+    inputs = inputs_of(ring_conf(2), members, {name: PROXMOX_FACTS[name] for name in members})
+    dead = MemberRecord(Node("node3", "node3"), 3, MemberState.DEAD, 0.0)
+    result = MemberPlanner(inputs, MemberRequest(dead=(dead,)), NodeResults()).complete(make_plan(inputs))
+    assert result.proxmox.backups == ("node1",)
+    assert result.report.steps[0].command == SAVE_DATABASE
+    assert [("120" in text, "110" in text) for text in result.warnings if "guest" in text] == [(True, False)]

@@ -38,6 +38,7 @@ from corotui.monitor.qdevice import Certificate, QdeviceReport
 from corotui.stack.facts.model import NodeFacts
 from tests.support.facts_builder import facts, interface
 from tests.support.ring_outputs import node_view
+from tests.support.rollout.plan_builder import ring_conf
 
 
 def conf(nodes: int, quorum: str = "", node: str = "") -> bytes:
@@ -162,11 +163,10 @@ def test_device_change_is_refused_unless_all_nodes_are_members() -> None:
         raise_if_refused("db", cluster_facts(), broken, ring_of(3, 3))
 
 
-def test_proxmox_cluster_is_refused_with_pvecm_advice() -> None:
-    found = {name: replace(item, managers=("proxmox",)) for name, item in cluster_facts().items()}
-    with pytest.raises(RefusedError, match="Proxmox VE") as caught:
-        raise_if_refused("db", found, [QdeviceReport("node1")], ring_of(3, 3))
-    assert "pvecm qdevice setup" in caught.value.next_step
+@pytest.mark.parametrize("is_proxmox", [False, True])
+def test_two_nodes_of_proxmox_get_no_two_node_in_place_of_the_device(is_proxmox: bool) -> None:
+    conf = with_device(ring_conf(2), "arbiter", Algorithm.FFSPLIT).data
+    assert (b"two_node: 1" in without_device(conf, is_proxmox=is_proxmox).data) is not is_proxmox
 
 
 @pytest.mark.parametrize(

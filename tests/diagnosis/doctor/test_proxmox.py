@@ -15,7 +15,7 @@ from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.pmxcfs import CHOOSE_DATABASE
 from corotui.ssh.fanout import Shells
-from tests.support.pmxcfs_outputs import FROZEN, SHARED, STOPPED, mounted
+from tests.support.pmxcfs_outputs import FROZEN, NO_CLUSTER, SHARED, STOPPED, mounted
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, findings, no_sleep, remove_from_ring
 
 Nodes = dict[str, RecordedNode]
@@ -221,3 +221,61 @@ async def test_stopping_a_side_is_no_advice_for_a_split_etc_pve(nodes: Nodes, is
     found = diagnose(build_context(CLUSTER, split, None))
     assert found[0].code == "split-brain"
     assert (found[0].remedies == (CHOOSE_DATABASE,)) is is_proxmox
+
+
+GUESTS = 'guests {"version": 5,"ids": {"102": { "node": "node2", "type": "qemu", "version": 4 }}}'
+NO_GUESTS = 'guests {"version": 1}'
+
+
+def certificates(*names: str) -> str:
+    return "certificates " + " ".join(f"nodes/{name}/pve-ssl.pem" for name in names)
+
+
+def set_contents(nodes: Nodes, others: tuple[str, ...], third: tuple[str, ...]) -> None:
+    for name, node in nodes.items():
+        node.facts["pmxcfs"] = "\n".join((node.ring["pmxcfs"][1], *(third if name == "node3" else others)))
+
+
+@pytest.mark.parametrize("is_voting", [False, True])
+async def test_standalone_node_gets_no_fix_of_a_member(nodes: Nodes, is_voting: bool) -> None:
+    if not is_voting:
+        remove_from_ring(nodes)
+        nodes["node3"].stopped()
+        nodes["node3"].facts["authkey"] = ""
+    set_pmxcfs(nodes, mounted(offline=["node3"]), f"proxmox\n{NO_CLUSTER}")
+    found = await findings(nodes)
+    assert errors(found) == [("pmxcfs-standalone", "node3")]
+    assert not any(remedy.is_automatic for finding in found for remedy in finding.remedies)
+    assert "`corotui member remove node3 --dead`" in found[0].remedies[0].manual
+
+
+async def test_member_without_a_certificate_has_its_join_finished(nodes: Nodes) -> None:
+    set_pmxcfs(nodes, mounted(), mounted())
+    set_contents(nodes, (certificates("node1", "node2"),), (certificates("node1", "node2"),))
+    found = await findings(nodes)
+    assert errors(found) == [("proxmox-join-unfinished", "node3")]
+    assert "pvecm updatecerts" in found[0].chosen_remedies[0].commands[0]
+
+
+async def test_failed_login_on_a_joining_node_is_not_blamed_on_its_keys_or_pmxcfs(nodes: Nodes) -> None:
+    remove_from_ring(nodes)
+    set_pmxcfs(nodes, mounted(offline=["node3"]), STOPPED)
+    set_contents(nodes, (certificates("node1", "node2"),), ())
+    nodes["node3"].error = AuthenticationError("login failed", node="node3", stage="authenticate", next_step="Copy it.")
+    found = await findings(nodes)
+    assert [(finding.code, finding.node) for finding in found] == [("node-unreachable", "node3")]
+    assert "5405" in found[0].remedies[0].manual
+
+
+@pytest.mark.parametrize(("writes", "has_diverged"), [(89, False), (120, True)])
+async def test_node_with_more_writes_than_the_members_is_not_started(
+    nodes: Nodes, writes: int, has_diverged: bool
+) -> None:
+    remove_from_ring(nodes)
+    nodes["node3"].stopped()
+    set_pmxcfs(nodes, mounted(offline=["node3"]), mounted(quorate=False))
+    set_contents(nodes, ("writes 89", GUESTS), (f"writes {writes}", NO_GUESTS))
+    found = await findings(nodes)
+    diverged = [finding for finding in found if finding.code == "pmxcfs-diverged"]
+    assert ["102" in finding.what for finding in diverged] == [True] * has_diverged
+    assert any(remedy.starts_corosync for finding in found for remedy in finding.remedies) is not has_diverged

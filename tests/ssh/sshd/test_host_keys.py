@@ -257,3 +257,27 @@ async def test_login_does_not_need_the_undocumented_method_of_asyncssh(
     assert caught.value.fingerprint == certified.fingerprint()
     factory.know(f"{authority}@revoked * {other_key}{certified.known()}")
     await factory.assert_connects(certified.node())
+
+
+async def test_node_at_a_new_address_is_recognized_by_its_recorded_key(factory: ConnectionFactory, fresh: Sshd) -> None:
+    factory.know(fresh.known(host=f"[192.0.2.7]:{fresh.port}"))
+    factory.former_hosts = {"a": ("192.0.2.7",)}
+    await factory.assert_connects(fresh.node())
+    assert f"[127.0.0.1]:{fresh.port} " in factory.known_hosts.read_text()
+
+
+@pytest.mark.parametrize("case", ["key of another node", "another key", "changed key", "strict checking"])
+async def test_former_address_does_not_replace_a_confirmation(
+    factory: ConnectionFactory, fresh: Sshd, other_key: str, case: str
+) -> None:
+    former = f"[192.0.2.7]:{fresh.port}"
+    lines = [f"{former} {other_key}" if case == "another key" else fresh.known(host=former)]
+    if case == "changed key":
+        lines.append(f"[127.0.0.1]:{fresh.port} {other_key}")
+    if case == "strict checking":
+        factory.config.write_text("StrictHostKeyChecking yes\n")
+    factory.know(*lines)
+    factory.former_hosts = {"b" if case == "key of another node" else "a": ("192.0.2.7",)}
+    with pytest.raises(HostKeyError):
+        await factory.shell(fresh.node())
+    assert nothing_was_sent(fresh)

@@ -112,7 +112,7 @@ async def _run(path: Path, facts: Facts, work: Work, trigger: Trigger | None) ->
         return NodeResults({**shells.errors, **{name: facts[name] for name in shells.ok}})
 
     def connect(
-        cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink
+        cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink, former_hosts: object
     ) -> Connections | TriggeredConnections:
         made = partial(TriggeredConnections, trigger) if trigger else partial(Connections)
         return made(cluster=cluster, known_hosts=known_hosts, prompter=prompter, report=report)

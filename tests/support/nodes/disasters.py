@@ -83,7 +83,7 @@ class Site:
         if step["code"] == "data-disk-full":
             inside(self.practice, step["remedies"][0]["node"], f"rm -f {DATA}/filler")
             return True
-        if not title.startswith("power on") or (self.dead and step["has_alternative"]):
+        if "power on" not in title or (self.dead and step["has_alternative"]):
             return False
         if self.dead and not self.database.has_written_since(time.time() - 10):
             return False
@@ -258,5 +258,5 @@ def _is_unannounced(fencing: dict, steps: Sequence[Step]) -> bool:
     if not earlier:
         return False
     last = earlier[-1]
-    has_started = last.code in _STARTS or last.title.startswith("power on")
+    has_started = last.code in _STARTS or "power on" in last.title
     return has_started and "reset" not in last.risks

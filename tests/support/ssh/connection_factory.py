@@ -19,6 +19,7 @@ class ConnectionFactory:
         self.known_hosts = folder / "state" / "known_hosts"
         self.config = folder / "config"  # tests write this file in place of ~/.ssh/config
         self.user_known_hosts = folder / "user_known_hosts"
+        self.former_hosts: dict[str, tuple[str, ...]] = {}
         self.events: list[Event] = []
         self.opened: list[Connections] = []
         self.known_hosts.parent.mkdir()
@@ -42,6 +43,7 @@ class ConnectionFactory:
             prompter=ask or NonInteractive(),
             report=self.events.append,
             ssh_config=str(self._main),
+            former_hosts=lambda name: self.former_hosts.get(name, ()),
         )
         self.opened.append(connections)
         return connections

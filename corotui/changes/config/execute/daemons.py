@@ -205,10 +205,18 @@ def _refused_stop(obstacle: StepObstacle, stopping: Sequence[str]) -> RefusedErr
 
 def problems_by_node(current: Ring, expected: Sequence[str]) -> dict[str, str]:
     """Return the problem of each node that does not see a complete, healthy cluster."""
-    problems = {
-        view.name: describe_membership_problem(view, expected) for view in current.nodes if view.name in expected
-    }
-    return {name: problem for name, problem in problems.items() if problem}
+    broken = current.expected.broken_links if current.expected else ()
+    problems = {}
+    for view in current.nodes:
+        links = tuple(link for link in view.links if link.link not in broken)
+        if view.name in expected and (problem := describe_membership_problem(replace(view, links=links), expected)):
+            problems[view.name] = problem
+    return problems
+
+
+def is_as_planned(current: Ring, expected: ExpectedRing) -> bool:
+    """True if the cluster is healthy, except for the links that were down before."""
+    return current.healthy or (bool(expected.broken_links) and not problems_by_node(current, expected.nodes))
 
 
 def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
@@ -322,7 +330,7 @@ async def wait_for_ring(
                 state = ProgressState.WAITING if problem else ProgressState.DONE
                 detail = problem or f"{ring}{len(view.members)} members"
                 report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
-        is_complete = current.healthy or (is_part and not problems)
+        is_complete = is_as_planned(current, expected) or (is_part and not problems)
         dead = set() if supervisor is None else supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE)
         largest = current.members or max((view.members for view in current.nodes), key=len, default=())
         is_futile = bool(dead) and dead.union(largest).issuperset(expected.nodes)

@@ -11,6 +11,7 @@ from corotui.changes.config.execute.daemons import (
 )
 from corotui.changes.config.execute.link_detour import run_detour
 from corotui.changes.config.execute.maintenance import set_maintenance
+from corotui.changes.config.execute.moves import with_links_out, with_nodes_out
 from corotui.changes.config.execute.rollback import roll_back, roll_back_staging, rollback_advice
 from corotui.changes.config.execute.run import (
     NO_CALLBACKS,
@@ -26,7 +27,6 @@ from corotui.changes.config.execute.transaction import (
     RUN_DOCTOR,
     RUN_STATUS,
     run_from_commit,
-    with_links_out,
 )
 from corotui.changes.config.members import MemberRegistry
 from corotui.changes.config.model import Plan
@@ -249,6 +249,8 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     if state is RunState.UNDONE:
         MemberRegistry(site.directory).cancel_pending_changes(record.id)
     outcome = with_member_changes(outcome, run.plan)
+    if run.plan.nodes_out and run.generations.has_nodes_out:
+        outcome = with_nodes_out(outcome, run.plan.nodes_out)
     links_out = record.plan.get(_LINKS_OUT.get(state, ""))
     return Ending(with_links_out(outcome, links_out) if links_out else outcome)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -12,6 +12,7 @@ from corotui.changes.config.directory_files import raise_if_directory_changed
 from corotui.changes.config.execute.daemons import (
     confirm_ring,
     delete_saved_packages,
+    is_as_planned,
     is_complete_without_unreachable,
     prepare_packages,
     problems_by_node,
@@ -39,6 +40,7 @@ from corotui.changes.config.execute.files import (
 from corotui.changes.config.execute.halting import is_halted
 from corotui.changes.config.execute.link_detour import run_detour
 from corotui.changes.config.execute.maintenance import start_maintenance
+from corotui.changes.config.execute.moves import move_links, move_nodes
 from corotui.changes.config.execute.new_nodes import (
     discard_backups,
     install_missing_packages,
@@ -47,7 +49,6 @@ from corotui.changes.config.execute.new_nodes import (
 from corotui.changes.config.execute.phases import halt_unless
 from corotui.changes.config.execute.resources import announce_addresses, remove_from_pacemaker
 from corotui.changes.config.execute.rollback import (
-    ALL_RESTORED,
     describe_rollback,
     roll_back,
     roll_back_commit,
@@ -63,13 +64,13 @@ from corotui.changes.config.execute.run import (
 )
 from corotui.changes.config.execute.supervised_run import run_supervised
 from corotui.changes.config.execute.verification import wait_for_planned_placement
-from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.members import MemberRegistry
-from corotui.changes.config.model import LinkMove, Plan, ServiceChange, intent_of
+from corotui.changes.config.model import Plan, ServiceChange, intent_of
 from corotui.changes.config.plan.members import with_member_changes
 from corotui.changes.config.plan.recovery import reload_back_costs_quorum
 from corotui.changes.config.plan.report import revert_sentence
 from corotui.changes.config.proxmox.completion import with_proxmox
+from corotui.changes.config.proxmox.database import SAVE_DATABASE
 from corotui.changes.config.proxmox.ha import pause_ha
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
@@ -78,7 +79,7 @@ from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.nodes import service
-from corotui.engine.nodes.node_plan import STARTS, ConfAction, ServiceAction
+from corotui.engine.nodes.node_plan import STARTS, NodePlan, ServiceAction
 from corotui.engine.observe.supervision import Supervisor
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.outcome import Outcome
@@ -87,16 +88,16 @@ from corotui.engine.record.generations import GenerationNote, GenerationStore
 from corotui.engine.record.journal import (
     RING,
     START,
-    Journal,
     RunState,
 )
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
-from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError, known_errors
+from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.file_scripts import sha256_of
+from corotui.ssh.shell import Shell
 from corotui.stack.messages.start_reasons import causal_lines
 
 RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
@@ -156,7 +157,7 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
     await restart_device(run)
     ring = await confirm_ring(run, run.plan.expected_ring)
     names = run.plan.names
-    if ring.healthy and not lost.failed:
+    if is_as_planned(ring, run.plan.expected_ring) and not lost.failed:
         unapplied = await unapplied_reloads(run)
         if unapplied.failed:
             return await end_failed_start(run, unapplied)
@@ -416,14 +417,16 @@ async def apply(
             """Run one rollout. Most plans consist of one rollout, but a change of link settings needs two."""
             # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
             kept = generations.digests().get(part.conf_sha256) if part.title else None
-            note = GenerationNote.LINKS_OUT if part.link_move else part_title
+            note = part_title
+            if part.link_move is not None:
+                note = GenerationNote.NODES_OUT if part.link_move.nodes else GenerationNote.LINKS_OUT
             if kept:
                 number = kept
                 is_new = False
             else:
                 number, is_new = generations.add(part.conf, note)
-            # Ignore stop requests until the removed links have been added again.
-            part_stop = StopRequest() if part.links_back else stop
+            # Ignore stop requests until the removed links or nodes have been added again.
+            part_stop = StopRequest() if plan.link_move and not part.link_move else stop
             supervisor = Supervisor(supervised_parts(part), shells, report, part_stop)
             run = RolloutRun(
                 shells=supervisor.shells,
@@ -452,6 +455,8 @@ async def apply(
 
         if plan.link_move is None:
             outcome = await roll_out(plan, plan.title or title or f"Rollout to {format_count(len(plan.nodes), 'node')}")
+        elif plan.link_move.nodes:
+            outcome = await move_nodes(plan, plan.link_move, roll_out, generations)
         else:
             outcome = await move_links(plan, plan.link_move, roll_out, generations, journal, registry)
         return Ending(_with_revert(with_member_changes(outcome, plan), plan))
@@ -506,6 +511,7 @@ async def run_transaction(run: RolloutRun) -> Outcome:
         stage,
         run_config_test,
         prepare_packages,
+        _save_databases,
         pause_ha,
         check_unchanged,
         start_maintenance,
@@ -519,6 +525,17 @@ async def run_transaction(run: RolloutRun) -> Outcome:
             result = await roll_back_staging(run, results)
             return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {result}")
     return await run_from_commit(run)
+
+
+async def _save_databases(run: RolloutRun) -> NodeResults[str]:
+    """Copy the database of Proxmox VE's /etc/pve on the planned nodes."""
+    names = run.plan.proxmox.backups if run.plan.proxmox else ()
+
+    async def save(_: NodePlan, shell: Shell) -> str:
+        (await shell.run(SAVE_DATABASE, privileged=True, timeout=60)).expect()
+        return ""
+
+    return await run.run_on_nodes_quietly([node for node in run.plan.nodes if node.name in names], save)
 
 
 async def _check_cluster(run: RolloutRun) -> NodeResults[str]:
@@ -594,82 +611,3 @@ def _as_failure(error: CorotuiError) -> CorotuiError:
     if isinstance(error, RefusedError):
         return WorkError(error.what, node=error.node, changed=error.changed, next_step=error.next_step)
     return error
-
-
-RollOut = Callable[[Plan, str], Awaitable[Outcome]]
-"""A function that rolls out a plan, given the plan and its title. It raises the errors of `run_transaction`."""
-
-
-async def move_links(
-    plan: Plan,
-    move: LinkMove,
-    roll_out: RollOut,
-    generations: GenerationStore,
-    journal: Journal,
-    registry: MemberRegistry,
-) -> Outcome:
-    """Change link settings in two rollouts: the first removes the links, and the second adds them again.
-
-    If the second rollout fails, the first is reverted, unless the second is left unfinished for `recover`. Raises the
-    errors of `roll_out`, updated with the resulting state.
-    """
-    between = sha256_of(move.conf)
-    # The second rollout enables services at boot. It expects the files that the first rollout writes.
-    nodes = [replace(node, conf_action=ConfAction.WRITE) for node in plan.nodes]
-    first_nodes = tuple(replace(node, enable=False) for node in nodes)
-    final_nodes = tuple(replace(node, conf_sha256_before=between, missing_directories=()) for node in nodes)
-    without = replace(plan, conf=move.conf, conf_sha256=between, nodes=first_nodes)
-    final = replace(plan, nodes=final_nodes, link_move=None, links_back=move.links)
-    first = await roll_out(without, f"Temporary removal of {move.subject}")
-    (first_run,) = journal.runs(1)
-
-    def remove_generations(*outcomes: Outcome) -> None:
-        """Delete the generations that the intermediate rollouts of a link change added to the history."""
-        for outcome in outcomes:
-            if outcome.generation is not None:
-                generations.remove(outcome.generation)
-
-    async def restore_links() -> str:
-        """Restore the links that a failed link change removed, and return a description of the resulting state."""
-        if plan.current_conf is not None:
-            earlier = replace(final, conf=plan.current_conf, conf_sha256=sha256_of(plan.current_conf))
-            with suppress(CorotuiError, ExceptionGroup):
-                restored = await roll_out(earlier, "Rollback of the link change")
-                if restored.status is RolloutStatus.DONE:
-                    remove_generations(restored, first)
-                    registry.cancel_pending_changes(first_run.id)
-                    return ALL_RESTORED
-        return (
-            "The links are still removed on all nodes, and the cluster is using the remaining links. Run `corotui "
-            "apply` to add them again."
-        )
-
-    if first.status is not RolloutStatus.DONE:
-        stays_out = journal.run_state(first_run.id) is RunState.FAILED  # the files without the links stay in place
-        return with_links_out(first, move.links) if stays_out else first
-    try:
-        outcome = await roll_out(final, f"Rollout to {format_count(len(plan.nodes), 'node')}")
-    except (CorotuiError, ExceptionGroup) as error:
-        if journal.unfinished_run() is None:
-            result_text = await restore_links()
-            for known in known_errors(error):
-                known.changed = result_text
-        raise
-    if outcome.status is RolloutStatus.DONE:
-        remove_generations(first)
-        return outcome
-    if outcome.status in (RolloutStatus.UNDONE, RolloutStatus.INTERRUPTED) and journal.unfinished_run() is None:
-        result_text = await restore_links()
-        return replace(outcome, what=f"{move.subject.capitalize()} could not be added again. {result_text}")
-    return outcome
-
-
-def with_links_out(outcome: Outcome, links: Sequence[int]) -> Outcome:
-    """Return the outcome with a note that these links were removed and have not been added again."""
-    is_one = len(links) == 1
-    subject = format_links(links).capitalize()
-    return replace(
-        outcome,
-        what=f"{outcome.what} {subject} {'is' if is_one else 'are'} still removed on all nodes.",
-        next_step=f"{outcome.next_step} Run `corotui apply` to add {'it' if is_one else 'them'} again.".lstrip(),
-    )

@@ -11,7 +11,7 @@ from corotui.changes.config.model import (
 from corotui.changes.config.proxmox.refusals import PVE_CONF, pmxcfs_of
 from corotui.cluster.text import parse_int
 from corotui.conf import edit
-from corotui.conf.document import config_version, parse
+from corotui.conf.document import Document, config_version, parse
 from corotui.conf.version import Version
 from corotui.engine.predict.inputs import (
     PlanInputs,
@@ -75,7 +75,11 @@ def conf_without_links(conf: bytes, links: Collection[int]) -> bytes:
 
     Raises UsageError if the file cannot be edited.
     """
-    document = edit.remove_links(parse(conf), links).document
+    return one_version_earlier(edit.remove_links(parse(conf), links).document)
+
+
+def one_version_earlier(document: Document) -> bytes:
+    """Return the file for the first of two rollouts."""
     own = config_version(document) or 0
     if own > 1:
         document = edit.set_option(document, _CONFIG_VERSION, str(own - 1)).document

@@ -7,6 +7,7 @@ from dataclasses import replace
 from math import ceil
 
 from corotui.changes.config.model import Plan
+from corotui.changes.config.proxmox.database import with_backups
 from corotui.changes.config.proxmox.plan import with_ha_steps
 from corotui.conf.document import config_version, parse
 from corotui.conf.effects import ConfEffects
@@ -72,7 +73,7 @@ def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: 
     impact = with_resets(impact, plan_context(plan, inputs))
     keeps_quorum = stops_member and quorum.effect in (QuorumEffect.KEPT, QuorumEffect.NOT_COUNTED)
     plan = replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
-    return with_ha_steps(plan, inputs)
+    return with_backups(with_ha_steps(plan, inputs), inputs)
 
 
 def _rollback_restarts_all(plan: Plan, inputs: PlanInputs) -> bool:

@@ -19,7 +19,8 @@ from corotui.changes.config.members import (
 from corotui.changes.config.model import Plan, PlanStep
 from corotui.changes.config.plan.forecast import plan_context
 from corotui.changes.config.plan.refusals import belongs_to_cluster
-from corotui.changes.config.plan.report import quorum_risk
+from corotui.changes.config.plan.report import quorum_risk, step_sentences
+from corotui.changes.config.proxmox.database import backup_steps, stranded_guests, with_backups
 from corotui.changes.config.proxmox.refusals import absent_warnings
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
@@ -89,6 +90,11 @@ class MemberPlanner:
         if changes.leaving or changes.dead:
             impact = with_resets(impact, self.context(plan))
         report = plan.report
+        saving: tuple[PlanStep, ...] = ()
+        if changes.dead and not any(backup_steps(plan)):
+            plan = with_backups(plan, self.inputs, removes_nodes=True)
+            saving = tuple(backup_steps(plan))
+            report = replace(report, steps=(*saving, *report.steps))
         if changes.leaving:
             first = PlanStep(
                 "Stop and disable corosync, and rename its files",
@@ -106,7 +112,8 @@ class MemberPlanner:
             summary=(
                 *leaving_sentences(changes.leaving, now, self._remaining, self._after),
                 *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
-                *dead_sentences(changes.dead, now),
+                *dead_sentences(changes.dead, now, is_proxmox=plan.proxmox is not None),
+                *step_sentences(saving),
                 *absent_sentences(changes.absent, self._after, self.inputs),
                 *plan.summary,
             ),
@@ -121,6 +128,7 @@ class MemberPlanner:
             warnings=(
                 *pending_change_warnings(self.request.pending_changes, plan, changes.absent),
                 *name_warnings(self.inputs, changes.absent),
+                *stranded_guests(self.inputs, changes.dead),
                 *absent_warnings(self.inputs, changes.absent),
                 *plan.warnings,
             ),
@@ -349,7 +357,12 @@ class MemberPlanner:
             )
 
 
-def _dead_warning(name: str) -> str:
+def _dead_warning(name: str, *, is_proxmox: bool) -> str:
+    if is_proxmox:
+        return (
+            f"{name} must never start corosync with its old configuration. Reinstall it, or disconnect it and follow "
+            '"Making a node standalone" in `corotui man proxmox`.'
+        )
     return (
         f"{name} must never start corosync with its old configuration and key, because several removed nodes could "
         "form a second quorate cluster. Before powering it on, remove its disk or disconnect it from the network. "
@@ -382,10 +395,10 @@ def _pacemaker_sentence(node: LeavingNode) -> str:
     return f"Pacemaker will still start at boot on {node.name}. You must disable it manually afterwards."
 
 
-def dead_sentences(dead: Sequence[str], votes: Votes | None) -> Iterator[str]:
+def dead_sentences(dead: Sequence[str], votes: Votes | None, *, is_proxmox: bool = False) -> Iterator[str]:
     """Yield the plan's sentences for removing dead nodes, including the precautions in case they return."""
     for name in dead:
-        yield f"Remove {name} from the cluster without contacting it. {_dead_warning(name)}"
+        yield f"Remove {name} from the cluster without contacting it. {_dead_warning(name, is_proxmox=is_proxmox)}"
     if dead and votes is not None:
         waits = "; no quorum because of wait_for_all" if votes.waits else ""
         yield f"The cluster currently has {votes} votes ({votes.needed} required{waits})."
@@ -459,7 +472,7 @@ def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
     parts = [outcome.what]
     if members.leaving:
         parts.append(f"Stopped and disabled corosync on {format_list(members.leaving_names)}, and renamed its files.")
-    parts += [_dead_warning(name) for name in members.dead]
+    parts += [_dead_warning(name, is_proxmox=plan.proxmox is not None) for name in members.dead]
     if members.absent:
         parts.append(
             f"The change is pending for {format_list(members.absent)}. Run `corotui apply` when all nodes are "

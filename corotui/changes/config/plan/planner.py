@@ -20,6 +20,7 @@ from corotui.changes.config.plan.link_refusals import find_link_refusals, remove
 from corotui.changes.config.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.changes.config.plan.members import MemberPlanner
 from corotui.changes.config.plan.new_nodes import query_additions
+from corotui.changes.config.plan.node_move import broken_links, node_move_actions, plan_node_move
 from corotui.changes.config.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.changes.config.plan.report import (
     DIRECTORY,
@@ -86,7 +87,7 @@ async def plan_rollout(
     plan = make_plan(inputs)
     removed = removed_links(inputs, plan)
     # A reload that keeps quorum, which is the most common change, does not need this round trip.
-    if removed or plan.impact.restarted or plan.impact.quorum.effect is QuorumEffect.ABSENT:
+    if removed or plan.link_move or plan.impact.restarted or plan.impact.quorum.effect is QuorumEffect.ABSENT:
         ring = await ring_query.query_ring(shells, plan.expected_ring)
         inputs = replace(inputs, ring=ring)
         plan = make_plan(inputs)
@@ -116,8 +117,16 @@ def make_plan(given: PlanInputs) -> Plan:
         inputs, version_raise = with_raised_version(given, rollouts=2)
         actions = choose_service_actions(inputs)  # the same actions, with the final config_version
         link_move = LinkMove(actions.moved_links, conf_without_links(inputs.conf, actions.moved_links))
+    elif plan_node_move(inputs, actions) is not None:
+        inputs, version_raise = with_raised_version(given, rollouts=2)
+        actions = choose_service_actions(inputs)
+        link_move = plan_node_move(inputs, actions)
+        assert link_move is not None  # only config_version has changed
+        actions = node_move_actions(inputs, actions, link_move)
     plan = build_plan(inputs, actions, writes_conf=True, writes_key=True)
     plan = replace(plan, version_raise=version_raise, link_move=link_move, link_detour=link_detour)
+    if actions.moved_nodes:
+        plan = replace(plan, broken_links=broken_links(inputs))
     plan = with_publisher(plan, inputs)
     rollback = Rollback.NONE if inputs.options.keep_failed else Rollback.AUTOMATIC
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), rollback)

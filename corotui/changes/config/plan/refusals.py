@@ -7,6 +7,7 @@ from ipaddress import ip_address
 
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import find_device_refusals
+from corotui.changes.config.proxmox.database import refuse_overwrite
 from corotui.changes.config.proxmox.refusals import find_proxmox_refusals
 from corotui.cluster.finding import RUNNING_CLUSTER, Severity
 from corotui.conf.constants import CONF_PATH
@@ -31,6 +32,7 @@ def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
     return (
         *_refuse_mixed_versions(inputs),
         *find_proxmox_refusals(inputs, plan),
+        *refuse_overwrite(plan, inputs),
         *_refuse_conf_errors(inputs),
         *_refuse_unlisted(inputs, nodes),
         *_refuse_foreign_cluster(inputs),

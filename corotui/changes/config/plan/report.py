@@ -14,6 +14,7 @@ from corotui.changes.config.plan.link_detour import detour_steps
 from corotui.changes.config.plan.new_node_steps import installation_steps, setup_steps, start_steps
 from corotui.changes.config.plan.refusals import format_nodes_by_value
 from corotui.changes.config.proxmox import plan as proxmox
+from corotui.changes.config.proxmox.database import backup_steps
 from corotui.changes.config.proxmox.refusals import published_drift
 from corotui.cluster.commands import quote
 from corotui.cluster.phrasing import excerpt, format_list
@@ -45,9 +46,14 @@ _CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON})
 
 def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
     """Return the steps of a plan in the order in which they run."""
-    steps = list(_preparation_steps(plan))
+    steps = [*backup_steps(plan), *_preparation_steps(plan)]
     if plan.link_detour is not None:
         steps += detour_steps(plan, plan.link_detour)
+    elif plan.link_move is not None and plan.link_move.nodes:
+        steps += _node_removal_steps(plan, plan.link_move)
+        steps += _file_steps(plan)
+        steps += _service_steps(plan)
+        steps += start_steps(plan)
     elif plan.link_move is not None:
         steps += _link_move_steps(plan, plan.link_move)
     else:
@@ -110,6 +116,13 @@ def _link_move_steps(plan: Plan, move: LinkMove) -> Iterator[PlanStep]:
     yield _reload_step(plan, f"Remove {move.subject} by reloading corosync on all members")
     yield PlanStep(f"Test and write corosync.conf with the new {move.subject}", written, command, _NO_RISK, undo)
     yield _reload_step(plan, f"Add {move.subject} again by reloading corosync on all members")
+
+
+def _node_removal_steps(plan: Plan, move: LinkMove) -> Iterator[PlanStep]:
+    members = _nodes_with(plan, ServiceAction.RELOAD)
+    undo = "restore the previous file"
+    yield PlanStep(f"Write corosync.conf without {move.subject}", members, f"write {CONF_PATH}", _NO_RISK, undo)
+    yield _reload_step(plan, f"Remove {move.subject} for some seconds, by reloading corosync on all members")
 
 
 def _file_steps(plan: Plan) -> Iterator[PlanStep]:
@@ -194,7 +207,7 @@ def revert_sentence(conf: bytes, previous: bytes, *, is_proxmox: bool) -> str:
         remove = f"`corotui member remove {quote(first)}`"
         commands.append(f"{remove}, and the same for {format_list(others)}" if others else remove)
     if removed and is_proxmox:
-        commands.append(f"`pvecm add` on {format_list(removed)} after a reinstallation")
+        commands.append(f"`corotui member add HOST` after a reinstallation of {format_list(removed)}")
     elif removed:
         commands.append(f"`corotui member add HOST` for {format_list(removed)}")
     return f"To revert this change later, use {' and '.join(commands) or '`corotui restore`'}."
@@ -223,6 +236,9 @@ def describe_needs(service_actions: ServiceActions) -> tuple[str, ...]:
         reason = change.why
         if change.moved_link is not None and change.moved_link in service_actions.moved_links:
             method = f"reloads that remove link {change.moved_link} and add it again"
+            reason = ""
+        elif change.moved_node is not None and service_actions.moved_nodes:
+            method = "reloads that remove the node and add it again"
             reason = ""
         subject = f"This change ({change.phrase})" if change.is_presence else f"Changing {change.what}"
         sentences.append(excerpt(f"{subject} requires {method}. {reason}".rstrip(), 300))

@@ -6,11 +6,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
-from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import config_version, option_value, parse
+from corotui.conf.document import config_version, parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
 from corotui.engine.approve.refusal import Override, Refusal
@@ -25,6 +24,7 @@ PVE_CONF = "/etc/pve/corosync.conf"
 """The file that Proxmox VE replicates to all nodes and copies to /etc/corosync."""
 PVE_STAGED = f"{PVE_CONF}.corotui-new"
 """The new file before it is renamed. Proxmox's manual has administrators edit corosync.conf.new, so that is avoided."""
+NEEDS_PVECM = "A node must join a Proxmox VE cluster with pvecm, which also sets up its certificates and /etc/pve."
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
@@ -53,7 +53,6 @@ def find_proxmox_refusals(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
         )
         return
     yield from _refuse_member_changes(inputs, joining)
-    yield from _refuse_device_changes(inputs)
     if plan.publisher:
         yield from _refuse_unusable_pmxcfs(inputs, plan)
 
@@ -83,54 +82,25 @@ def _refuse_member_changes(inputs: PlanInputs, joining: Sequence[str]) -> Iterat
     after = inputs.target_summary.node_names
     added = [name for number, name in after.items() if before and number not in before]
     for name in dict.fromkeys((*joining, *added)):
-        yield _proxmox_refusal(
-            "A node must join a Proxmox VE cluster with pvecm, which also sets up its certificates and /etc/pve.",
-            f"Run `{_join_command(inputs, name)}` on {name}, then run `corotui pull`.",
-            name,
-        )
+        step = f"Run `corotui member add HOST` in a shell, which checks {name} and then runs `pvecm add` there."
+        if name in before.values():
+            step = f"Run `corotui member remove {name} --dead` first. {step}"
+        yield _proxmox_refusal(NEEDS_PVECM, step, name)
     for number, name in before.items():
         if number in after and after[number] != name:
             yield _proxmox_refusal(
                 "Proxmox VE cannot rename a node of a cluster.",
-                "Remove the node, install it again with the new name, and run `pvecm add` on it.",
+                "Remove the node, install it again with the new name, and add it with `corotui member add HOST`.",
                 name,
             )
         elif number not in after and (number in inputs.member_ids or name in inputs.names):
             yield _proxmox_refusal(
                 "A node of a Proxmox VE cluster must be shut down before it is removed.",
                 f"Migrate its guests and power it off. Then run `corotui member remove {name} --dead`, or run "
-                f"`pvecm delnode {name}` on another node and then `corotui pull`.",
+                f"`pvecm delnode {name}` on another node and then `corotui pull`. To keep the machine, see "
+                '"Making a node standalone" in `corotui man proxmox`.',
                 name,
             )
-
-
-def _join_command(inputs: PlanInputs, node: str) -> str:
-    """Return the pvecm command that adds a node with its addresses from the new corosync.conf."""
-    target = inputs.target_summary
-    own = next((target.addresses[number] for number, name in target.node_names.items() if name == node), {})
-    peer = next((member for member in inputs.cluster.nodes if member.name in inputs.main_ring - {node}), None)
-    pmxcfs = pmxcfs_of(inputs, peer.name) if peer else None
-    address = peer.host if peer else "ADDRESS"
-    if peer is not None and pmxcfs is not None:
-        address = pmxcfs.addresses.get(peer.name, address)
-    links = [word for link, own_address in sorted(own.items()) for word in (f"--link{link}", own_address)]
-    return command("pvecm", "add", address, *links)
-
-
-def _refuse_device_changes(inputs: PlanInputs) -> Iterator[Refusal]:
-    running = _running_conf(inputs)
-    if running is None:
-        return
-    had_device = bool(option_value(parse(running), "quorum.device.model"))
-    new = parse(inputs.conf)
-    if had_device != bool(option_value(new, "quorum.device.model")):
-        host = option_value(new, "quorum.device.net.host") or "HOST"
-        line = "pvecm qdevice remove" if had_device else command("pvecm", "qdevice", "setup", host)
-        yield _proxmox_refusal(
-            "The quorum device of a Proxmox VE cluster must be added and removed with pvecm, which also manages its "
-            "certificates and services.",
-            f"Run `{line}` on a node, then run `corotui pull`.",
-        )
 
 
 _UNUSABLE = {

@@ -72,6 +72,8 @@ class ProxmoxSteps:
     published when the cluster is quorate again."""
     config_version: int = 0
     """The config_version of the new file. A rollback must exceed it, or pmxcfs would not copy the restored file."""
+    backups: tuple[str, ...] = ()
+    """The nodes on which the database of pmxcfs is copied first."""
     ha_pause: HaPause | None = None
     is_disarmed: bool = False
     """True if HA was disarmed when the plan was made."""

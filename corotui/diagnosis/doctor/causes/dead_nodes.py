@@ -1,14 +1,16 @@
-"""Offers the one fix for "the other node is dead": confirm its fencing, and restore quorum without it. Pure."""
+"""The steps for a silent node: power it on, accept that it has moved or is gone, or declare it dead. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.commands import command
+from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.causes.data import lost_primaries
-from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE
+from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links
+from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
@@ -28,6 +30,7 @@ from corotui.stack.replication.stored import DataState
 
 WAITS_FOR_ALL = "waits-for-all"
 DEVICE_PAUSED = "fence-device-paused"
+_MAX_MOVES = 8
 _CARRIERS = (WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN)
 """The findings that can carry the fix, best first. Each of them ends with it."""
 
@@ -36,7 +39,7 @@ def offer_declaration(context: DiagnosisContext, findings: Sequence[Finding], fi
     """Give one finding the fix, or the objection to it, if the cluster waits for nodes that may be dead."""
     carriers = [other.key for code in _CARRIERS for other in findings if other.code == code]
     dead = awaited_nodes(context) if carriers[:1] == [finding.key] else []
-    if not dead:
+    if not dead or _is_renumbered(context):
         return finding.remedies
     if objections := objections_to_declaring(context):
         return (_instead_of_declaring(context, objections),)
@@ -133,7 +136,71 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     elif starts_at_boot and _is_unheld_primary(context, names):
         manual = "Do not do this until it is the next step. It was the primary, so it must be prepared first."
         risk = Risk.NODE
-    return Remedy(f"power on {format_list(names, most=4)}", privileged=False, risk=risk, manual=manual)
+    title = f"power on {format_list(names, most=4)}"
+    if _are_declared(context, names):
+        title = f"remove {format_list(names, most=4)} from the cluster, or power on after a repair"
+        manual = f"You have declared {format_list(names, most=4)} dead. {_removal_advice(names)} To power on: {manual}"
+    return Remedy(title, privileged=False, risk=risk, manual=manual)
+
+
+def _are_declared(context: DiagnosisContext, names: Sequence[str]) -> bool:
+    known_as = pacemaker_names(context)
+    return context.ring.quorate and all(known_as[name] in context.declared for name in names)
+
+
+def _removal_advice(names: Sequence[str]) -> str:
+    line = command("corotui", "member", "remove", *names, "--dead")
+    return f"If {format_list(names, most=4)} will never return, run `{line}`."
+
+
+def offer_acceptance(context: DiagnosisContext, _: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+    """A silent node may have moved or be gone for good. Only the operator can know that."""
+    silent = [node.name for node in context.nodes if _may_have_moved(context, node)]
+    if finding.code == ADDRESS_GONE and silent and _is_renumbered(context):
+        title = f"give corotui the new addresses of {format_list(silent, most=4)}"
+        return (Remedy(title, privileged=False, manual=_move_advice(silent)), *finding.remedies)
+    if finding.code != NODE_UNREACHABLE or not finding.remedies:
+        return finding.remedies
+    names = [name for name in silent if name in affected_nodes(finding)]
+    if not names or _are_declared(context, names):
+        return finding.remedies
+    manual = _move_advice(names if context.ring.quorate else silent)
+    title = f"accept that {format_list(names, most=4)} {'has' if len(names) == 1 else 'have'} moved"
+    if _may_be_removed(context, names):
+        manual += f" {_removal_advice(names if context.ring.quorate else silent)}"
+        title += f" or {'is' if len(names) == 1 else 'are'} gone"
+    return (finding.remedies[0], Remedy(title, privileged=False, manual=manual), *finding.remedies[1:])
+
+
+def _move_advice(names: Sequence[str]) -> str:
+    moves = " ".join(f"--moved {quote(name)}=ADDRESS" for name in names[:_MAX_MOVES])
+    condition = f"{names[0]} has a new address" if len(names) == 1 else "the nodes have new addresses"
+    return f"If {condition}, run `corotui set-login {moves}`."
+
+
+def _is_renumbered(context: DiagnosisContext) -> bool:
+    """True if no reachable node has any of its configured addresses. That explains the silence of the others."""
+    reachable = [node for node in context.nodes if node.facts.interfaces and context.own_addresses(node.name)]
+    return bool(reachable) and not any(interfaces_of_links(context, node) for node in reachable)
+
+
+def _may_have_moved(context: DiagnosisContext, node: NodeEvidence) -> bool:
+    if node.reachable or node.has_answered or node.is_pending or node.view.sudo_advice:
+        return False
+    links = [link for other in context.nodes for link in other.view.links if link.peer == node.name]
+    return not links or not all(link.connected for link in links)
+
+
+def _may_be_removed(context: DiagnosisContext, names: Sequence[str]) -> bool:
+    """A removal ends the wait for a fencing or for quorum too, but without the checks of a declaration."""
+    if any(_liveness(context, name).state is LifeState.ALIVE for name in names):
+        return False
+    if context.is_proxmox:
+        return any(node.is_running for node in context.nodes)
+    view = pacemaker_view(context)
+    if view is None and any(node.facts.pacemaker_running for node in context.nodes):
+        return False
+    return context.ring.quorate and not (view and any(node.unclean for node in view.state.members))
 
 
 def _is_unheld_primary(context: DiagnosisContext, names: Sequence[str]) -> bool:

@@ -151,6 +151,9 @@ def _is_partly_applied(context: DiagnosisContext, lacking: Mapping[str, object])
 def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Finding:
     name = node.name
     others = _list_names([holder for holder in context.reference_nodes if holder != name])
+    if remedies.is_removed(context, node) and _is_being_added(context, node):
+        what = f"The members' corosync.conf does not list {name}, but the newer file in the cluster directory does."
+        return Finding(Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),))
     if remedies.is_removed(context, node):
         return Finding(
             Severity.ERROR if context.is_outside_ring(name) else Severity.WARNING,
@@ -202,6 +205,13 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
         breaks=(Subject(Part.QDEVICE, name),) if splitting else (),
         is_dormant=not splitting,
     )
+
+
+def _is_being_added(context: DiagnosisContext, node: NodeEvidence) -> bool:
+    """True after a change of the node's addresses that has ended between its two rollouts."""
+    if context.conf is None or not is_older(context.reference_conf or b"", context.conf, context.release):
+        return False
+    return find_own_node_id(node, summarise_conf_of(context.conf, node)) is not None
 
 
 def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[SettingChange]) -> list[SettingChange]:
@@ -294,9 +304,12 @@ def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence
 
 
 def _roll_out(context: DiagnosisContext) -> tuple[Remedy, ...]:
+    return () if context.is_proxmox else (_roll_out_all(context),)
+
+
+def _roll_out_all(context: DiagnosisContext) -> Remedy:
     impact = f"The change will be applied to all {len(context.nodes)} nodes, or to none if it fails"
-    roll_out = Remedy("roll out the cluster directory's corosync.conf", consequence=impact, action=RollOut())
-    return () if context.is_proxmox else (roll_out,)
+    return Remedy("roll out the cluster directory's corosync.conf", consequence=impact, action=RollOut())
 
 
 def _list_names(names: Sequence[str]) -> str:

@@ -12,6 +12,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
+from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE, has_moved
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.network_state import RouteResult
@@ -62,7 +63,7 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
         right = {*context.resolve(context.reference_addresses(node.name).get(link, ""), node.name)}
         # If the node has its address from the reference configuration, its own file is wrong and nothing was lost.
         is_lost = ip is not None and ip not in present and (ip in right or right.isdisjoint(present))
-        if ip is None or ip.is_loopback or not is_lost:
+        if ip is None or ip.is_loopback or not is_lost or has_moved(context, node.name, link):
             continue
         evidence = [
             Evidence(f"{ip} is the node's address on link {link}", node.name, "corosync.conf"),
@@ -74,7 +75,7 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             evidence.append(Evidence(f"{ip} is now assigned to {holder}", holder, "ip addr"))
         yield Finding(
             Severity.ERROR if len(links) == 1 else link_severity(context, node),
-            "address-gone",
+            ADDRESS_GONE,
             f"{node.name} no longer has {ip}, its address on link {link}.",
             place=str(ip),
             why="corosync keeps running and logs no error, but receives no packets on this link.",

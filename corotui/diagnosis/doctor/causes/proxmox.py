@@ -1,4 +1,4 @@
-"""Checks for Proxmox VE: pmxcfs, nodes that were removed with pvecm, and files that Proxmox VE cannot use."""
+"""Checks for Proxmox VE: pmxcfs, and files that Proxmox VE cannot use."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from corotui.diagnosis.doctor.causes.files import list_changes
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, is_older
 from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
 from corotui.diagnosis.doctor.remedies import start
+from corotui.diagnosis.doctor.standing import NodeStanding, standing_of
 from corotui.monitor import pmxcfs
 from corotui.setup.network.names import Resolution
 from corotui.setup.prerequisites.bonds import bond_findings
@@ -25,8 +26,6 @@ from corotui.setup.prerequisites.corosync import conf_diagnostics
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.messages import last_line, start_reasons
 
-REMOVED = "proxmox-node-removed"
-"""Finding code for a node in cluster.toml that is no longer in the nodelist of Proxmox VE."""
 _RESTART = "systemctl reset-failed pve-cluster; systemctl restart pve-cluster"
 _WAIT_FOR_MOUNT = (
     "i=0; until timeout -s KILL 3 cat /etc/pve/.members >/dev/null 2>&1; "
@@ -35,41 +34,6 @@ _WAIT_FOR_MOUNT = (
 _WRONG_ADDRESS = "Proxmox VE sends migrations, consoles and API requests for this node to that address."
 _DAEMON_CODES = (pmxcfs.STOPPED, pmxcfs.FROZEN, pmxcfs.OUT_OF_SYNC)
 _CONSEQUENCES = (pmxcfs.READ_ONLY, pmxcfs.SYNCING)
-
-
-def _is_removed(context: DiagnosisContext, name: str) -> bool:
-    """True if the quorate members' pmxcfs does not list the node, as after `pvecm delnode`."""
-    views = [node.view.pmxcfs for node in context.nodes if node.name in context.ring.members]
-    current = [view for view in views if view is not None and view.online]
-    if name in context.ring.members or not current:
-        return False
-    node = context.node(name)
-    known_as = {name, name.partition(".")[0], node.facts.hostname.partition(".")[0] if node else name}
-    # cluster.toml may name the node differently, so its absence counts only if every listed node is accounted for.
-    listed = {listed_name for view in current for listed_name in (*view.online, *view.offline)}
-    others = {other.facts.hostname.partition(".")[0] or other.name for other in context.nodes if other is not node}
-    return listed.isdisjoint(known_as) and listed <= others
-
-
-def removed_nodes(context: DiagnosisContext) -> Iterator[Finding]:
-    """`proxmox-node-removed`: Proxmox VE no longer lists a node. The node must not be started with its old files."""
-    for node in context.nodes:
-        is_standalone = node.view.pmxcfs is not None and node.view.pmxcfs.state is PmxcfsState.STANDALONE
-        if is_standalone or not _is_removed(context, node.name):
-            continue
-        manual = (
-            f"Run `corotui member remove {node.name} --dead` to remove it from the cluster directory. Keep the node "
-            "powered off until it is reinstalled. It can then join again with `pvecm add`."
-        )
-        yield Finding(
-            Severity.ERROR,
-            REMOVED,
-            f"{node.name} is no longer part of the Proxmox VE cluster, but cluster.toml still lists it.",
-            node=node.name,
-            why="Do not start corosync on this node. It still has the cluster's key and an old copy of /etc/pve.",
-            evidence=(Evidence(f"{node.name} is not listed", joined(context.ring.members), "/etc/pve/.members"),),
-            remedies=(Remedy(f"remove {node.name} from the cluster directory", privileged=False, manual=manual),),
-        )
 
 
 def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
@@ -277,7 +241,7 @@ def daemon_faults(context: DiagnosisContext) -> Iterator[Finding]:
     """`pmxcfs-stopped`, `pmxcfs-frozen`, `pmxcfs-out-of-sync`: pmxcfs on a node must be started or restarted."""
     for finding in context.ring.findings:
         node = context.node(finding.node) if finding.code in _DAEMON_CODES and finding.node else None
-        if node is None:
+        if node is None or (not node.reachable and standing_of(context, node) is NodeStanding.JOINING):
             continue
         verb = "start" if finding.code == pmxcfs.STOPPED else "restart"
         yield replace(finding, remedies=(_restart(context, node, verb),))
