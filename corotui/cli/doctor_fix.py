@@ -20,6 +20,7 @@ from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, Remedy, in_brief, without_guarded_commands
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
+from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError
 from corotui.workflow.fix_plan import FixPlan, beside_plan, runnable_remedies
 from corotui.workflow.workflow import Workflow
@@ -109,10 +110,16 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
 
     with closing(Gate(workflow, args, out)) as gate:
         succeeded = await attempt_work(run(gate), out)
-    if succeeded and exit_code(outcomes[0]) == exit_codes.FAILED:
+    if succeeded and not _has_worked(plans[-1], outcomes[0]):
         out.important(workflow.state.error or outcomes[0].what)
         succeeded = False
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
+
+
+def _has_worked(plan: FixPlan, outcome: Outcome) -> bool:
+    """A link that was down before is the doctor's next problem, and not a failure of this fix."""
+    expects_broken_links = plan.rollout is not None and bool(plan.rollout.broken_links)
+    return exit_code(outcome) == exit_codes.DONE or (expects_broken_links and outcome.status is RolloutStatus.DONE)
 
 
 def _fixable_findings(workflow: Workflow, args: argparse.Namespace) -> tuple[Finding, ...]:

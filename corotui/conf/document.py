@@ -172,6 +172,15 @@ def conf_nodes(document: Document) -> tuple[ConfNode, ...]:
     )
 
 
+def hidden_node_line(document: Document) -> int | None:
+    """Return the first line of a node that a missing or surplus brace has moved out of the nodelist, or None."""
+    listed = {section.head.number for section in document.sections("nodelist.node")}
+    for section in document.root.walk():
+        if section.name == "node" and section.option("ring0_addr") and section.head.number not in listed:
+            return section.head.number
+    return None
+
+
 def _node(options: Mapping[str, str], position: int, line: int = 0) -> ConfNode:
     votes = parse_integer(options.get("quorum_votes", "1"))
     return ConfNode(

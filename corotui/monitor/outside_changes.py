@@ -14,7 +14,7 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.conf.document import ConfNode, cluster_name, conf_nodes, config_version, parse
+from corotui.conf.document import ConfNode, cluster_name, conf_nodes, config_version, hidden_node_line, parse
 from corotui.monitor.membership import SURPLUS_MEMBER, VOTES_DIFFER
 
 CHANGED_ON_NODES = "changed-on-nodes"
@@ -38,7 +38,8 @@ class Nodelist:
     @classmethod
     def of(cls, conf: bytes | None) -> Nodelist:
         document = parse(conf or b"")
-        return cls(conf_nodes(document), config_version(document) or 0, cluster_name(document))
+        entries = conf_nodes(document) if hidden_node_line(document) is None else ()
+        return cls(entries, config_version(document) or 0, cluster_name(document))
 
     def has(self, entry: ConfNode) -> bool:
         """True if an entry of another nodelist is also in this one.

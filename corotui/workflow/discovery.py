@@ -10,7 +10,7 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.model import Cluster, Node, name_fault
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import cluster_name, conf_nodes, names_to_resolve, parse
+from corotui.conf.document import cluster_name, conf_nodes, hidden_node_line, names_to_resolve, parse
 from corotui.conf.host import parse_address
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.directory.hosts import is_cluster_node
@@ -159,15 +159,13 @@ def _usable_conf(seed: Node, facts: NodeFacts) -> bytes:
 
 def _raise_if_nodelist_is_damaged(seed: Node, conf: bytes, *, is_proxmox: bool) -> None:
     """A missing or surplus brace hides nodes, which would then look as if they did not belong to the cluster."""
-    document = parse(conf)
-    listed = {node.line for node in conf_nodes(document)}
-    for section in document.root.walk():
-        if section.option("ring0_addr") is not None and section.head.number not in listed:
-            step = f"Correct the file. {_OTHER_NODE}"
-            if is_proxmox:
-                step = 'Do not restart corosync. Follow "A syntax error" in `corotui man proxmox`.'
-            what = f"{CONF_PATH} has a wrong brace before the node at line {section.head.number}."
-            raise WorkError(what, node=seed.name, next_step=step)
+    line = hidden_node_line(parse(conf))
+    if line is None:
+        return
+    step = f"Correct the file. {_OTHER_NODE}"
+    if is_proxmox:
+        step = 'Do not restart corosync. Follow "A syntax error" in `corotui man proxmox`.'
+    raise WorkError(f"{CONF_PATH} has a wrong brace before the node at line {line}.", node=seed.name, next_step=step)
 
 
 async def _choose_hosts(listed: Sequence[ListedNode], seed: Node, *, is_root: bool) -> tuple[Node, ...]:

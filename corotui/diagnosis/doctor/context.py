@@ -17,7 +17,7 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster
 from corotui.cluster.subject import Part
 from corotui.conf.constants import AUTHKEY_PATH, BASE_PORT, DEFAULT_RELEASE
-from corotui.conf.document import parse
+from corotui.conf.document import hidden_node_line, parse
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.conf.host import parse_address
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
@@ -320,6 +320,7 @@ def choose_reference(
     current cluster members.
     """
     usable = {name: data for name, data in files.items() if not summarize(data, release).is_package_sample}
+    usable = {name: data for name, data in usable.items() if hidden_node_line(parse(data)) is None}
     equivalent = _equivalent_files([*([conf] if conf is not None else []), *usable.values()], release)
     by_node = {name: equivalent[data] for name, data in usable.items()}
     common = majority_value(by_node, members)

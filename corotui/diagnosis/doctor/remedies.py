@@ -24,6 +24,10 @@ WAIT_FOR_PACEMAKER = (
     "[ $i -lt 60 ] || { echo 'the node has not joined Pacemaker after 60 s'; exit 1; }; sleep 1; done"
 )
 """A command that waits up to 60 s for the node to rejoin Pacemaker, and exits with 0 if it does."""
+CORRECT_SHARED_CONF = Remedy(
+    "correct corosync.conf on all nodes, with a higher config_version",
+    manual='pmxcfs would restore the error from /etc/pve. Follow "A syntax error" in `corotui man proxmox`.',
+)
 _RELOAD_IMPACT = "All nodes will reload their configuration. No node will leave the cluster"
 _UNMASK = "systemctl unmask corosync; systemctl --runtime unmask corosync"
 

@@ -12,7 +12,9 @@ from corotui.diagnosis.doctor.context import build_context
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import examine
+from corotui.diagnosis.doctor.remedies import CORRECT_SHARED_CONF
 from corotui.errors import AuthenticationError, NodeUnreachableError
+from corotui.monitor.outside_changes import Baseline, Nodelist
 from corotui.monitor.pmxcfs import CHOOSE_DATABASE
 from corotui.ssh.fanout import Shells
 from tests.support.pmxcfs_outputs import FROZEN, NO_CLUSTER, SHARED, STOPPED, mounted
@@ -279,3 +281,15 @@ async def test_node_with_more_writes_than_the_members_is_not_started(
     diverged = [finding for finding in found if finding.code == "pmxcfs-diverged"]
     assert ["102" in finding.what for finding in diverged] == [True] * has_diverged
     assert any(remedy.starts_corosync for finding in found for remedy in finding.remedies) is not has_diverged
+
+
+async def test_wrong_brace_is_the_only_finding_and_removes_no_node(nodes: Nodes) -> None:
+    set_pmxcfs(nodes, mounted(), mounted())
+    good = conf_of(nodes["node1"])
+    for node in nodes.values():
+        node.conf("10.77.3.1\n    }", "10.77.3.1")
+    baseline = Baseline(Nodelist.of(good), Nodelist.of(good))
+    found = await examine(Shells(nodes), cluster=CLUSTER, conf=good, baseline=baseline, sleep=no_sleep)
+    assert [(finding.code, finding.remedies) for finding in found.findings] == [
+        ("conf-refused", (CORRECT_SHARED_CONF,))
+    ]

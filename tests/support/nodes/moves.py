@@ -14,7 +14,7 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster
-from tests.support.nodes.cli_runner import corotui, directory, document
+from tests.support.nodes.cli_runner import corotui, directory, document, on_all
 from tests.support.nodes.quorum_watch import QuorumWatch
 from tests.support.nodes.ring_setup import CONF, conf_text, form_ring, inside, wait_for_members
 
@@ -26,9 +26,7 @@ rm -rf /etc/corosync/* /var/lib/corosync/* /etc/ssh/ssh_host_*
 ssh-keygen -A >/dev/null
 systemctl restart ssh
 """
-_CUT = "tc qdisc add dev eth1 root netem loss 100%"
-_LINK_CODES = ("link-down", "queue-drops", "traffic-control", "silent-drop", "packet-loss")
-_MAX_ROUNDS = 12
+_MAX_ROUNDS = 9
 
 
 @dataclass
@@ -67,12 +65,12 @@ class Site:
         self.moved[name] = addresses[0]
 
     def cut_link(self, name: str) -> None:
-        inside(self.practice, name, _CUT)
+        inside(self.practice, name, "ip link set eth1 down")
         self.cut = name
 
     def repair_link(self) -> None:
         if self.cut:
-            inside(self.practice, self.cut, "tc qdisc del dev eth1 root")
+            inside(self.practice, self.cut, "ip link set eth1 up")
         self.cut = ""
 
     def run(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
@@ -99,24 +97,20 @@ class Site:
             elif step["automatic"]:
                 self.steps.append(step["code"])
                 self.run("doctor", "--fix", "next", "--yes")
-            else:
-                self._take_manual_step(step)
+            elif not self._take_manual_step(step):
+                self.steps.append(f"stuck at {step['code']}")
+                return False
         return False
 
-    def _take_manual_step(self, step: dict) -> None:
+    def _take_manual_step(self, step: dict) -> bool:
         self.note("\n".join(f"  -> {remedy['title']}: {remedy['manual']}" for remedy in step["remedies"]))
-        if step["code"] in _LINK_CODES and self.cut:
-            self.steps.append("cable")
-            self.repair_link()
-            time.sleep(5)
-            return
         for remedy in step["remedies"]:
             for line in _COMMAND.findall(remedy["manual"]):
                 if words := self._applicable(shlex.split(line)):
                     self.steps.append(words[1] if words[0] == "corotui" else words[0])
                     self._paste(words)
-                    return
-        self.steps.append(f"stuck at {step['code']}")
+                    return True
+        return False
 
     def _applicable(self, words: list[str]) -> list[str]:
         """Return a suggested command as the operator types it, or nothing if its condition does not hold."""
@@ -184,6 +178,7 @@ def open_site(
     conf = conf_text(practice).replace("token: 1000", "token: 3000")
     if len(practice.nodes) == 2:
         conf = conf.replace("corosync_votequorum\n", "corosync_votequorum\n\ttwo_node: 1\n")
+    on_all(practice, "rm -rf /var/lib/corotui-changes; [ ! -e /etc/hosts.corotui ] || mv /etc/hosts.corotui /etc/hosts")
     form_ring(practice, conf)
     site = Site(practice, directory(practice, where), note)
     (where / "corosync.conf").write_text(conf)

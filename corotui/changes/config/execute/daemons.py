@@ -35,7 +35,7 @@ from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import CONF_PATH, DEFAULT_RELEASE
-from corotui.conf.document import config_version, parse
+from corotui.conf.document import config_version, option_value, parse
 from corotui.engine.nodes import service, snapshot
 from corotui.engine.nodes.node_plan import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.engine.observe.deviations import Deviation, DeviationKind
@@ -617,6 +617,8 @@ async def _ask_to_reload(run: RolloutRun) -> StepObstacle | None:
     is_depleted = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
     if run.is_rolling_back or not (adds_device or adds_node or is_depleted):
         return None
+    if plan.nodes_out and option_value(parse(plan.conf), "quorum.two_node") == "1":
+        return None  # two_node has stayed on, so one vote is still enough
     # A node whose Pacemaker shuts down is still a member, but corosync usually stops next.
     sample = await supervisor.check_services()
     leaving = supervisor.nodes_with(DeviationKind.PACEMAKER_STOPPED, DeviationKind.NODE_LOST)

@@ -111,7 +111,7 @@ async def move_nodes(plan: Plan, move: LinkMove, roll_out: RollOut, generations:
     if first.status is not RolloutStatus.DONE:
         return with_nodes_out(first, move.nodes) if generations.has_nodes_out else first
     try:
-        outcome = await roll_out(_after_removal(plan, move), f"New addresses for {move.subject}")
+        outcome = await roll_out(_after_removal(plan, move), f"Address change of {move.subject}")
     except (CorotuiError, ExceptionGroup) as error:
         for known in known_errors(error) if generations.has_nodes_out else ():
             known.changed = _describe_nodes_out(move.nodes)

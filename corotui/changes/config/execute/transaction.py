@@ -64,6 +64,7 @@ from corotui.changes.config.execute.run import (
 )
 from corotui.changes.config.execute.supervised_run import run_supervised
 from corotui.changes.config.execute.verification import wait_for_planned_placement
+from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.members import MemberRegistry
 from corotui.changes.config.model import Plan, ServiceChange, intent_of
 from corotui.changes.config.plan.members import with_member_changes
@@ -241,6 +242,8 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
     await remove_from_pacemaker(run, removed)
     run.end(RunState.DONE)
     what = f"The cluster is quorate with {format_count(count, 'node')}."
+    if not ring.healthy:
+        what += f" It still lacks {format_links(run.plan.broken_links)}, as it did before the change."
     return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
 
 

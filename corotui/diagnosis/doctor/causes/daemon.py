@@ -630,8 +630,7 @@ def _conf_remedy(context: DiagnosisContext, node: NodeEvidence, text: str = "") 
     """
     path = named[0] if (named := _FILE.search(text)) else CONF_PATH
     if path == CONF_PATH and node.view.pmxcfs is not None and not node.view.pmxcfs.conf_differs and text:
-        manual = 'pmxcfs would restore the error from /etc/pve. Follow "A syntax error" in `corotui man proxmox`.'
-        return (Remedy("correct corosync.conf on all nodes, with a higher config_version", manual=manual),)
+        return (remedies.CORRECT_SHARED_CONF,)
     if path != CONF_PATH or context.reference_conf in (None, node.conf) or remedies.copy_conf(context, node) is None:
         file = f"{path} on {node.name}"
         return (Remedy(f"correct {file}", node.name, manual=f"Correct {file} and test it with `corosync -t`."),)

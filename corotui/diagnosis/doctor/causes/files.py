@@ -12,6 +12,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import redact_option
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from corotui.conf.document import hidden_node_line, parse
 from corotui.conf.semantic_diff import SettingChange
 from corotui.diagnosis.doctor import remedies
 from corotui.diagnosis.doctor.context import (
@@ -76,6 +77,22 @@ def not_a_member(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             Evidence(f"{node.name} is not in the nodelist", _list_names(context.reference_nodes), "corosync.conf"),
         ),
         remedies=(Remedy(f"decide whether {node.name} belongs in the cluster", node.name, manual=manual),),
+    )
+
+
+def nodelist_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`conf-refused`: corosync still runs, but its file has a wrong brace that hides nodes."""
+    line = hidden_node_line(parse(node.conf or b""))
+    if line is None:
+        return
+    is_shared = node.view.pmxcfs is not None and not node.view.pmxcfs.conf_differs
+    yield Finding(
+        Severity.WARNING,
+        "conf-refused",
+        f"corosync.conf on {node.name} has a wrong brace before the node at line {line}.",
+        why="corosync keeps its old settings, but will not start again with this file.",
+        remedies=(remedies.CORRECT_SHARED_CONF,) if is_shared else remedies.conf_remedies(context, node),
+        breaks=(Subject(Part.LOADED_CONF, node.name),),
     )
 
 

@@ -107,15 +107,28 @@ def _find_moves(context: DiagnosisContext) -> list[_Move]:
     lost = {link: [name for name, ip in own.items() if ip not in present[name]] for link, own in links.items()}
     if not any(lost.values()):
         return []
-    networks = [link for link in propose_links({node.name: node.facts for node in context.nodes}) if link.usable]
-    free = [network for network in networks if network.kind is LinkKind.SUBNET and not _is_in_use(network, links)]
+    # A network with a broken interface counts too, because that is a separate problem.
+    proposed = propose_links({node.name: node.facts for node in context.nodes})
+    networks = [network for network in proposed if network.kind in (LinkKind.SUBNET, LinkKind.ROUTED)]
+    free = [network for network in networks if _is_free(network, links)]
     moves: list[_Move] = []
     for link, names in lost.items():
         found = list(_within_network(link, {name: links[link][name] for name in names}, networks))
         if not found and free and len(names) == len(context.nodes) and not _binds_by_network(context):
             found = [_Move(end.node, link, links[link][end.node], end.address, False) for end in free.pop(0).endpoints]
         moves += found
-    return [move for move in moves if _is_own_address(context, move, links)]
+    moves = [move for move in moves if _is_own_address(context, move)]
+    return moves if _is_complete(context, links, moves) else []
+
+
+def _is_complete(context: DiagnosisContext, links: _Links, moves: Sequence[_Move]) -> bool:
+    """True if all addresses are distinct afterwards, and if each node that must start has all of its addresses."""
+    after = {(name, link): ip for link, own in links.items() for name, ip in own.items()}
+    after |= {(move.node, move.link): move.new for move in moves}
+    if len(set(after.values())) < len(after):
+        return False
+    starting = {node.name: addresses_of(node) for node in context.nodes if context.is_outside_ring(node.name)}
+    return all(ip in starting[name] for (name, _), ip in after.items() if name in starting)
 
 
 def _configured_links(context: DiagnosisContext) -> _Links:
@@ -135,8 +148,10 @@ def _binds_by_network(context: DiagnosisContext) -> bool:
     return any(key.endswith(".bindnetaddr") for key in context.reference_summary.cmap)
 
 
-def _is_in_use(network: LinkProposal, links: _Links) -> bool:
-    return any(ip in network.network for own in links.values() for ip in own.values())
+def _is_free(network: LinkProposal, links: _Links) -> bool:
+    """True if all nodes are in this subnet, and no link is."""
+    is_used = any(ip in network.network for own in links.values() for ip in own.values())
+    return network.kind is LinkKind.SUBNET and not network.missing and not is_used
 
 
 def _within_network(link: int, old: Mapping[str, IpAddress], networks: Sequence[LinkProposal]) -> Iterator[_Move]:
@@ -146,10 +161,8 @@ def _within_network(link: int, old: Mapping[str, IpAddress], networks: Sequence[
             yield _Move(name, link, ip, ends[0].address, True)
 
 
-def _is_own_address(context: DiagnosisContext, move: _Move, links: _Links) -> bool:
-    """False for the node's address on another link, and for a service's address, which would move away again."""
-    if any(own.get(move.node) == move.new for own in links.values()):
-        return False
+def _is_own_address(context: DiagnosisContext, move: _Move) -> bool:
+    """False for a service's address, which would move away again."""
     view = pacemaker_view(context)
     if view is None:
         return not any(node.facts.pacemaker_running for node in context.nodes if node.name == move.node)
