@@ -94,6 +94,8 @@ class Site:
                 return True
             if step is None or "wait_for" in step:
                 time.sleep(3)
+            elif step["code"] == "restarts":  # those of the set-up count for a minute
+                time.sleep(30)
             elif step["automatic"]:
                 self.steps.append(step["code"])
                 self.run("doctor", "--fix", "next", "--yes")

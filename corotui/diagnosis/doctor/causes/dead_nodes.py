@@ -173,9 +173,9 @@ def offer_acceptance(context: DiagnosisContext, _: Sequence[Finding], finding: F
 
 
 def _move_advice(names: Sequence[str]) -> str:
-    moves = " ".join(f"--moved {quote(name)}=ADDRESS" for name in names[:_MAX_MOVES])
+    moves = " --moved ".join(f"{quote(name)}=ADDRESS" for name in names[:_MAX_MOVES])
     condition = f"{names[0]} has a new address" if len(names) == 1 else "the nodes have new addresses"
-    return f"If {condition}, run `corotui set-login {moves}`."
+    return f"If {condition}, run `corotui set-login --moved {moves}`."
 
 
 def _is_renumbered(context: DiagnosisContext) -> bool:
