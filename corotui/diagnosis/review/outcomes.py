@@ -32,7 +32,7 @@ from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.simulation import Simulation
 from corotui.stack.pacemaker.status import Pacemaker
 
-_GUEST_STARTS = "starting and changing guests"
+_STOPPED_GUESTS = "stopped guests"
 PROXMOX_GUESTS = "HA guests"
 """The name under which all guests of Proxmox HA appear as one service."""
 UNREAD_RESOURCES = "Pacemaker's resources"
@@ -153,8 +153,8 @@ def _resets(evidence: ReviewEvidence, failure: SingleFailure) -> tuple[Reset, ..
 def _proxmox_guests(
     evidence: ReviewEvidence, failure: SingleFailure, resets: Sequence[Reset]
 ) -> Iterator[ServiceOutcome]:
-    if evidence.ring.is_proxmox and not failure.keeps_quorum:  # /etc/pve is read-only
-        yield ServiceOutcome(_GUEST_STARTS, Fate.DOWN, part_of=_GUEST_STARTS)
+    if evidence.ring.is_proxmox and not failure.keeps_quorum:  # no guest can start while /etc/pve is read-only
+        yield ServiceOutcome(_STOPPED_GUESTS, Fate.DOWN, part_of=_STOPPED_GUESTS)
     if Layer.PROXMOX_HA not in evidence.stack.layers:
         return
     if resets or not failure.keeps_quorum:

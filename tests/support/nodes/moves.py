@@ -94,8 +94,6 @@ class Site:
                 return True
             if step is None or "wait_for" in step:
                 time.sleep(3)
-            elif step["code"] == "restarts":  # those of the set-up count for a minute
-                time.sleep(30)
             elif step["automatic"]:
                 self.steps.append(step["code"])
                 self.run("doctor", "--fix", "next", "--yes")
@@ -182,6 +180,7 @@ def open_site(
         conf = conf.replace("corosync_votequorum\n", "corosync_votequorum\n\ttwo_node: 1\n")
     on_all(practice, "rm -rf /var/lib/corotui-changes; [ ! -e /etc/hosts.corotui ] || mv /etc/hosts.corotui /etc/hosts")
     form_ring(practice, conf)
+    on_all(practice, "journalctl -q --rotate; sleep 1; journalctl -q --vacuum-time=1s")  # the earlier situations
     site = Site(practice, directory(practice, where), note)
     (where / "corosync.conf").write_text(conf)
     inside(practice, site.names[-1], "tar -cf /root/host-keys.tar -C /etc/ssh .")

@@ -195,7 +195,7 @@ def _may_be_removed(context: DiagnosisContext, names: Sequence[str]) -> bool:
     """A removal ends the wait for a fencing or for quorum too, but without the checks of a declaration."""
     if any(_liveness(context, name).state is LifeState.ALIVE for name in names):
         return False
-    if context.is_proxmox:
+    if context.is_proxmox:  # its doctor has no declaration
         return any(node.is_running for node in context.nodes)
     view = pacemaker_view(context)
     if view is None and any(node.facts.pacemaker_running for node in context.nodes):
