@@ -159,7 +159,12 @@ def test_describe_changes_compares_each_file_with_its_predecessor() -> None:
 
 
 def test_generation_has_remark_only_if_its_note_is_a_generation_note_constant() -> None:
-    stored = ("as found on the nodes", "on the way to new values of links", "from before state.db was lost")
+    stored = (
+        "as found on the nodes",
+        "on the way to new values of links",
+        "on the way to new addresses of nodes",
+        "from before state.db was lost",
+    )
     stored += ("restored by a rollback",)
     assert tuple(GenerationNote) == stored
     assert all(Generation(1, "", 0.0, note).remark for note in stored)

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.causes.data import lost_primaries
 from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE
-from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links
+from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.parts import affected_nodes
@@ -181,7 +182,12 @@ def _move_advice(names: Sequence[str]) -> str:
 def _is_renumbered(context: DiagnosisContext) -> bool:
     """True if no reachable node has any of its configured addresses. That explains the silence of the others."""
     reachable = [node for node in context.nodes if node.facts.interfaces and context.own_addresses(node.name)]
-    return bool(reachable) and not any(interfaces_of_links(context, node) for node in reachable)
+    for node in reachable:
+        # A name that does not resolve proves nothing, because the name server may have died with the others.
+        configured = [parse_address(text) for text in context.own_addresses(node.name).values()]
+        if None in configured or not addresses_of(node).keys().isdisjoint(configured):
+            return False
+    return bool(reachable)
 
 
 def _may_have_moved(context: DiagnosisContext, node: NodeEvidence) -> bool:
