@@ -8,7 +8,7 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Risk, RollOut, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.semantic_diff import SettingChange
-from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id, is_older
+from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id, is_older, summarise_conf_of
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.monitor.commands import HAS_REJOINED, RELOAD
 from corotui.monitor.quorum import forecast_stop
@@ -171,6 +171,14 @@ def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, 
 def is_removed(context: DiagnosisContext, node: NodeEvidence) -> bool:
     """True if the reference configuration has a nodelist that does not include the node."""
     return bool(context.reference_summary.node_names) and find_own_node_id(node, context.reference_summary) is None
+
+
+def is_being_added(context: DiagnosisContext, node: NodeEvidence) -> bool:
+    """True if only the directory's newer file lists the node, as between the two rollouts of a change of addresses."""
+    if context.conf is None or not is_removed(context, node):
+        return False
+    is_listed = find_own_node_id(node, summarise_conf_of(context.conf, node)) is not None
+    return is_listed and is_older(context.reference_conf or b"", context.conf, context.release)
 
 
 def _newer_member(context: DiagnosisContext, node: NodeEvidence) -> str | None:

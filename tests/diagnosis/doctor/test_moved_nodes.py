@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, NewAddress, PacemakerChange, Remedy, RollOut, Severity
+from corotui.conf.document import conf_nodes, parse
+from corotui.conf.edit import remove_listed_node, set_addresses, set_option
 from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
 from corotui.errors import AuthenticationError, NodeUnreachableError
@@ -77,6 +79,19 @@ async def test_address_is_not_accepted_if_the_rollout_could_not_work(nodes: Node
             node.conf("config_version: 1", "config_version: 9")
     remedies = [remedy for finding in await findings(nodes, conf=conf) for remedy in finding.remedies]
     assert not any(isinstance(remedy.action, RollOut) and remedy.action.addresses for remedy in remedies)
+
+
+async def test_change_that_ended_between_its_two_rollouts_is_completed_and_not_reverted(nodes: Nodes) -> None:
+    old = parse(conf_of(nodes["node1"]))
+    wanted = set_option(set_addresses(old, {("node3", 0): "10.77.3.33"}).document, "totem.config_version", "3").document
+    between = remove_listed_node(old, conf_nodes(old)[2]).document.data
+    cut_off(nodes)
+    nodes["node3"].change("facts", "addresses", "10.77.3.3/", "10.77.3.33/")
+    for name in ("node1", "node2"):
+        nodes[name].conf(old.data.decode().strip(), between.decode().strip())
+    found = errors(await findings(nodes, conf=wanted.data))
+    assert "address-gone" not in [finding.code for finding in found]
+    assert [finding.remedies[0].action for finding in found if finding.node == "node3"] == [RollOut()]
 
 
 async def test_silent_node_may_have_moved_or_be_gone_but_is_never_removed_by_a_fix(nodes: Nodes) -> None:

@@ -168,7 +168,7 @@ def _is_partly_applied(context: DiagnosisContext, lacking: Mapping[str, object])
 def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Finding:
     name = node.name
     others = _list_names([holder for holder in context.reference_nodes if holder != name])
-    if remedies.is_removed(context, node) and _is_being_added(context, node):
+    if remedies.is_being_added(context, node):
         what = f"The members' corosync.conf does not list {name}, but the newer file in the cluster directory does."
         return Finding(Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),))
     if remedies.is_removed(context, node):
@@ -222,13 +222,6 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
         breaks=(Subject(Part.QDEVICE, name),) if splitting else (),
         is_dormant=not splitting,
     )
-
-
-def _is_being_added(context: DiagnosisContext, node: NodeEvidence) -> bool:
-    """True after a change of the node's addresses that has ended between its two rollouts."""
-    if context.conf is None or not is_older(context.reference_conf or b"", context.conf, context.release):
-        return False
-    return find_own_node_id(node, summarise_conf_of(context.conf, node)) is not None
 
 
 def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[SettingChange]) -> list[SettingChange]:

@@ -16,6 +16,7 @@ from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE, has_moved
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.network_state import RouteResult
+from corotui.diagnosis.doctor.remedies import is_being_added
 from corotui.diagnosis.doctor.traffic import (
     STATS,
     are_disconnected,
@@ -56,6 +57,8 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
 
     knet binds to the address anyway and logs no error, but receives no packets.
     """
+    if is_being_added(context, node):
+        return  # the node's own file is outdated
     present = addresses_of(node)
     links = context.own_addresses(node.name)
     for link, written in sorted(links.items()):
