@@ -31,7 +31,8 @@ def plan_node_move(inputs: PlanInputs, actions: ServiceActions) -> LinkMove | No
     if option_value(parse(inputs.conf), "quorum.device.net.algorithm") == "lms":
         return None  # the device's votes follow the length of the nodelist
     names = tuple(inputs.target_summary.node_names.get(number, "") for number in sorted(moved))
-    if not set(names) <= set(inputs.names):
+    # A running node whose membership could not be read counts as a member.
+    if not set(names) <= set(inputs.names) - inputs.main_ring:
         return None
     conf = _without_nodes(inputs.conf, moved)
     first = choose_service_actions(replace(inputs, conf=conf))

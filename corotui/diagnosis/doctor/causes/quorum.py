@@ -263,6 +263,8 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
     for node in context.nodes:
         name = node.name
         times = departure_times(stability, name)
+        if not any(other.ring_log for other in context.nodes):
+            times = max(times, _departures_in_journals(context, name), key=len)
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
@@ -283,6 +285,22 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
                 certain=node.view.running,  # otherwise a second sample shows whether the node returns
             )
+
+
+def _departures_in_journals(context: DiagnosisContext, name: str) -> list[float]:
+    """Return a node's departures from the last lines of the journals, as the reports of 0.4.0 and earlier have them.
+
+    Those lines may lack the node's returns, without which the record of the past sees a single absence.
+    """
+    longest: list[float] = []
+    for node in context.nodes:
+        times = []
+        for line, event in lines_of_kind(node.journal, LogKind.MEMBERSHIP):
+            is_isolated = 2 * len(event.left) > len(context.nodes)
+            if context.node_ids.get(name) in event.left and not is_isolated:
+                times.append(logged_at(line) - node.clock_offset)
+        longest = max(longest, times, key=len)
+    return longest
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
