@@ -34,7 +34,10 @@ async def measure(path: Path, nodes: int) -> dict[str, float]:
         await ui.press("2", "c")
         opened = time.monotonic()
         await ui.press("c")
-        await ui.until(lambda: "the last week" in ui.text and " ··········" not in ui.text)
+        # `ui.until` never sleeps, so it would keep the interpreter's lock from the thread that reads the history.
+        async with asyncio.timeout(60):
+            while "the last week" not in ui.text or " ··········" in ui.text:
+                await asyncio.sleep(0.05)
         shown = time.monotonic()
     return {
         "ring_and_day_s": round(opened - began, 2),
