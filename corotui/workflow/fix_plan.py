@@ -162,8 +162,9 @@ def accepted_addresses(findings: Sequence[Finding]) -> dict[tuple[str, int], str
     """Return the addresses that the fixes write to corosync.conf, by node and link."""
     addresses = {}
     for remedy in runnable_remedies(findings):
-        for new in remedy.action.addresses if isinstance(remedy.action, RollOut) else ():
-            addresses[new.node, new.link] = new.address
+        if isinstance(remedy.action, RollOut):
+            for new in remedy.action.addresses:
+                addresses[new.node, new.link] = new.address
     return addresses
 
 

@@ -113,9 +113,10 @@ async def move_nodes(plan: Plan, move: LinkMove, roll_out: RollOut, generations:
     try:
         outcome = await roll_out(_after_removal(plan, move), f"Address change of {move.subject}")
     except (CorotuiError, ExceptionGroup) as error:
-        for known in known_errors(error) if generations.has_nodes_out else ():
-            known.changed = _describe_nodes_out(move.nodes)
-            known.next_step = f"{known.next_step} {_ADD_NODES}".lstrip()
+        if generations.has_nodes_out:
+            for known in known_errors(error):
+                known.changed = _describe_nodes_out(move.nodes)
+                known.next_step = f"{known.next_step} {_ADD_NODES}".lstrip()
         raise
     if generations.has_nodes_out:
         return with_nodes_out(outcome, move.nodes)

@@ -48,8 +48,10 @@ def backup_steps(plan: Plan) -> Iterator[PlanStep]:
 
 def refuse_overwrite(plan: Plan, inputs: PlanInputs) -> Iterator[Refusal]:
     """Refuse to start a node whose /etc/pve would replace that of a quorate cluster."""
+    if plan.proxmox is None or not is_quorate_now(inputs):
+        return
     members = [pmxcfs_of(inputs, name) for name in sorted(inputs.main_ring)]
-    for name in _joining(plan) if plan.proxmox is not None and is_quorate_now(inputs) else ():
+    for name in _joining(plan):
         if what := describe_overwrite(name, pmxcfs_of(inputs, name), members):
             next_step = (
                 'To keep the files of the members, follow "A split /etc/pve" in `corotui man proxmox`. '

@@ -43,8 +43,9 @@ def readdressed(context: DiagnosisContext) -> Iterator[Finding]:
         what = f"{listed} now has {moves[0].new} instead of {moves[0].old}, its address on link {moves[0].link}."
         title = f"put {moves[0].new} in corosync.conf"
     why = "corosync receives no packets at an address that the node does not have."
-    remedies = (_accept(context, title, moves), _restore(moves))
+    remedies: tuple[Remedy, ...] = (_accept(context, title, moves), _restore(moves))
     if _needs_other_links(context, moves):
+        remedies = ()
         why += " The new address can be accepted without a loss of quorum once the other links work."
     yield Finding(
         Severity.ERROR if any(map(context.is_outside_ring, names)) else Severity.WARNING,
@@ -54,7 +55,7 @@ def readdressed(context: DiagnosisContext) -> Iterator[Finding]:
         place=str(moves[0].old) if len(moves) == 1 else "",
         why=why,
         evidence=tuple(_evidence(name, moves) for name in names),
-        remedies=() if _needs_other_links(context, moves) else remedies,
+        remedies=remedies,
         about=subjects_on(names, Part.ADDRESS),
         # corosync does not start without one of its addresses.
         breaks=subjects_on((node.name for node in context.nodes if node.name in names and node.is_down), Part.COROSYNC),
@@ -114,9 +115,12 @@ def _find_moves(context: DiagnosisContext) -> list[_Move]:
     moves: list[_Move] = []
     for link, names in lost.items():
         found = list(_within_network(link, {name: links[link][name] for name in names}, networks))
-        if not found and free and len(names) == len(context.nodes) and not _binds_by_network(context):
-            found = [_Move(end.node, link, links[link][end.node], end.address, False) for end in free.pop(0).endpoints]
         moves += found
+        is_network_gone = not found and len(names) == len(context.nodes)
+        if is_network_gone and free and not _binds_by_network(context):
+            replacement = free.pop(0)
+            for end in replacement.endpoints:
+                moves.append(_Move(end.node, link, links[link][end.node], end.address, is_same_network=False))
     moves = [move for move in moves if _is_own_address(context, move)]
     return moves if _is_complete(context, links, moves) else []
 
