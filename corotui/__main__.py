@@ -35,7 +35,10 @@ def main() -> int:
     import warnings
     from importlib.util import find_spec
 
+    from corotui.memory import share_one_heap
+
     forbid_core_dumps()
+    share_one_heap()
     gc.set_threshold(_GC_THRESHOLD)
     if not sys.warnoptions:
         warnings.simplefilter("ignore")  # library warnings are for developers; cryptography 51 prints four on import

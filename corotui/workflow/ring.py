@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
@@ -17,6 +16,7 @@ from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecor
 from corotui.engine.record.recorder import close_ended_elsewhere
 from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
+from corotui.memory import release_memory
 from corotui.monitor.change_record import newest_record
 from corotui.monitor.event_kinds import EventSource
 from corotui.monitor.events import ChangeTracker
@@ -50,7 +50,7 @@ from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
 _FIRST_SERVICES = 3.0  # seconds for which the logs of a gap wait for the first state of the services
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
-_COLLECTION = 120.0  # seconds between two garbage collections
+_COLLECTION = 120.0  # seconds between two releases of memory
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
 
@@ -169,7 +169,7 @@ class WatchedRing(Operations):
                 yield change
                 # With the threshold in `__main__.py`, the cycles that each diagnosis leaves would stay for days.
                 if time.monotonic() > collect_at:
-                    gc.collect()
+                    release_memory()
                     collect_at = time.monotonic() + _COLLECTION
 
     async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:

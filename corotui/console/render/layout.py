@@ -8,7 +8,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import cached_property, lru_cache
+from functools import cached_property
 from itertools import starmap, zip_longest
 from typing import Literal
 
@@ -17,6 +17,7 @@ from corotui.cluster.known_secrets import KNOWN_SECRETS
 from corotui.cluster.phrasing import format_age
 from corotui.cluster.suggestions import NO_TARGET, Target
 from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
+from corotui.memory import line_cache
 
 StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule", "alarm", "caution", "working"]
 """Semantic style names.
@@ -35,7 +36,7 @@ def _visible(text: str) -> tuple[str, int]:
     return _cached_visible(text, KNOWN_SECRETS.version)
 
 
-@lru_cache(maxsize=4096)  # consecutive frames share most of their few hundred texts
+@line_cache  # consecutive frames share most of their few hundred texts
 def _cached_visible(text: str, _secrets_version: int) -> tuple[str, int]:
     text = outgoing_line(text)
     return text, display_width(text)

@@ -19,6 +19,7 @@ from textual.geometry import Offset
 from textual.strip import Strip
 
 from corotui.cluster.text import is_plain
+from corotui.memory import line_cache
 
 _GAP = 5  # rewriting this many unchanged cells costs no more than a sequence that skips them
 _ERASED = 4  # minimum number of trailing spaces that are erased with a sequence instead of being written
@@ -86,7 +87,7 @@ def _cells(line: Strip, console: Console) -> list[Cell]:
     return [cell for text, style, _ in line for cell in _split(text, _style_sequence(style, console))]
 
 
-@lru_cache(maxsize=8192)
+@line_cache
 def _split(text: str, sequence: str) -> tuple[Cell, ...]:
     """Split text into cells. U+FFFD replaces control and invisible characters."""
     cells: list[Cell] = []

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
 
 from corotui.classes import dataclass
 from corotui.diagnosis.doctor.context import logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.memory import line_cache
 from corotui.patterns import regex
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.error_rating import rate
@@ -115,7 +115,7 @@ def relevance(problem: LoggedProblem) -> tuple[object, ...]:
     )
 
 
-@lru_cache(maxsize=8192)
+@line_cache
 def _parse(raw: str) -> _Line | None:
     """Parse a journal line. The result is cached because each sample is diagnosed with the same lines."""
     parsed = parse_line(raw)

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import field
-from functools import lru_cache
 
 from corotui.classes import dataclass
+from corotui.memory import line_cache
 from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.known_lines import STARTED_BY_SYSTEMD, KnownLine, LineSubject, event_subject, look_up_line
@@ -215,7 +215,7 @@ def without_ended(lines: Sequence[str]) -> list[str]:
     return [line for line, condition in pairs if condition is None or not condition.end_line]
 
 
-_look_up = lru_cache(maxsize=8192)(look_up_line)  # the doctor reads the same lines for each sample
+_look_up = line_cache(look_up_line)  # the doctor reads the same lines for each sample
 
 
 def _is_ended_by_entry(condition: LoggedCondition, known: KnownLine) -> bool:

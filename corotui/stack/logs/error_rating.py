@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 from enum import Enum, auto
-from functools import lru_cache
 
 from corotui.classes import dataclass
 from corotui.cluster.redaction import redact
+from corotui.memory import line_cache
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import CONSEQUENCES, is_change_of_state, output_quotes, unit_gravity
 from corotui.stack.logs.kinds import LogKind
@@ -101,7 +101,7 @@ def is_symptom(entry: Message) -> bool:
     return entry.is_incident or (entry.file == "pacemaker" and bool(entry.events))
 
 
-@lru_cache(maxsize=8192)
+@line_cache
 def rate(program: str, text: str) -> RatedMessage | None:
     """Return what a message says about a problem, or None. `program` is "" for a line without a tag."""
     if not program and _NOT_A_MESSAGE.match(text):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from functools import lru_cache
 
 from corotui.cluster.commands import command
+from corotui.memory import line_cache
 from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.messages import DIAGNOSTIC_PATTERNS
@@ -16,7 +16,7 @@ _UNTAGGED_PROGRAMS = ("corosync", "pacemakerd", "sbd", "corosync-qdevice", "kern
 """The programs that are tried for a message without a syslog tag."""
 
 
-@lru_cache(maxsize=4096)
+@line_cache
 def line_event(line: str) -> LogEvent | None:
     """Return the event of a line in any log format, or of a bare message. Its time is 0 unless the line states it."""
     parsed = parse_line(line)

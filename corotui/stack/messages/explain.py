@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cache, lru_cache
+from functools import cache
 
+from corotui.memory import line_cache
 from corotui.stack.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 
 _CODE_KINDS = ("exit", "signal", "result")
@@ -13,7 +14,7 @@ _MAX_LINE_LENGTH = 2000
 """The maximum number of characters of a log line that are matched against the message dictionary."""
 
 
-@lru_cache(4096)
+@line_cache
 def _candidates(line: str) -> list[tuple[Template, Message]]:
     """Return the templates that may match a line. Many of the doctor's checks read the same lines."""
     return [(template, message) for fixed, template, message in _templates() if fixed in line]
