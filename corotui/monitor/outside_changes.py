@@ -69,6 +69,8 @@ class Baseline:
     """The nodelist that was last rolled out, adopted or pulled, or None if it is unknown."""
     members: Collection[str] = ()
     """The names of the nodes that corotui has seen as members and has not removed."""
+    moving: Collection[str] = ()
+    """The nodes that an unfinished change of addresses removes for a moment."""
 
 
 NO_BASELINE = Baseline()
@@ -143,7 +145,7 @@ def find_outside_changes(on_nodes: Nodelist | None, baseline: Baseline) -> Outsi
     if synced is None and on_nodes.version > local.version:
         synced = local
     only_on_nodes = [entry for entry in on_nodes.entries if not local.has(entry)]
-    only_local = [entry for entry in local.entries if not on_nodes.has(entry)]
+    only_local = [entry for entry in local.entries if not on_nodes.has(entry) and entry.name not in baseline.moving]
     if synced is None:
         return OutsideChanges(removed=tuple(entry for entry in only_local if entry.label in baseline.members))
     added = (entry for entry in only_on_nodes if not synced.has(entry) and entry.label not in baseline.members)

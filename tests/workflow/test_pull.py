@@ -9,6 +9,7 @@ import pytest
 from corotui.changes.config.baseline import read_baseline
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import Journal
 from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes
 from corotui.stack.facts.model import Corosync, File, NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
@@ -181,3 +182,11 @@ def test_pull_takes_the_newer_file_of_the_majority(run: CommandLine, path: Path,
     set_node_files(*files)
     run("pull", path.parent, code=code)
     assert path.read_bytes() == (OURS if code else files[0])
+
+
+def test_node_that_an_unfinished_change_of_addresses_has_removed_is_no_outside_change(adopted: Directory) -> None:
+    on_nodes = Nodelist.of(listing(1, 2))
+    assert find_outside_changes(on_nodes, read_baseline(adopted)).removed
+    with Journal(adopted) as journal:
+        journal.begin("Temporary removal", {"generation": 2, "nodes_out": ["node3"]})
+    assert not find_outside_changes(on_nodes, read_baseline(adopted))

@@ -18,7 +18,16 @@ def read_baseline(directory: Directory) -> Baseline:
     records = MemberRegistry(directory).records()
     members = frozenset(record.node.name for record in records if record.state is MemberState.MEMBER)
     synced = synced_conf(directory)
-    return Baseline(Nodelist.of(directory.read_conf()), None if synced is None else Nodelist.of(synced), members)
+    known = None if synced is None else Nodelist.of(synced)
+    return Baseline(Nodelist.of(directory.read_conf()), known, members, _moving_nodes(directory))
+
+
+def _moving_nodes(directory: Directory) -> tuple[str, ...]:
+    with Journal(directory) as journal, suppress(CorotuiError):
+        run = journal.last_rollout()
+        if run is not None and run.is_unfinished:
+            return tuple(run.plan.get("nodes_out", ()))
+    return ()
 
 
 def synced_conf(directory: Directory) -> bytes | None:
