@@ -27,7 +27,16 @@ from corotui.cluster.text import one_line
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.ssh.fanout import SharedAttempts
 from corotui.ssh.login import STAGE_TIMEOUT, LoginClient
-from corotui.ssh.openssh import SSH_PORT, HostKeys, SshTarget, fingerprint, known_keys, remember_key, resolve_target
+from corotui.ssh.openssh import (
+    SSH_PORT,
+    HostKeys,
+    SshTarget,
+    fingerprint,
+    known_keys,
+    remember_key,
+    resolve_target,
+    with_proxmox_keys,
+)
 from corotui.ssh.prompts import CachedPrompts, key_command
 from corotui.ssh.proxy_command import proxy_command
 from corotui.ssh.remote import RemoteShell
@@ -210,6 +219,8 @@ class Connector:
         while True:
             tries += 1
             known = await known_keys(self.target, self.known_hosts)
+            if not self.is_jump_host:
+                known = await with_proxmox_keys(known, self.node)
             outcome = await self._handshake(known, certificates=certificates)
             if isinstance(outcome, asyncssh.SSHClientConnection):
                 return outcome

@@ -17,6 +17,7 @@ import re
 import socket
 import subprocess
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -37,6 +38,9 @@ MAX_HOPS = 8
 """Maximum depth of nested ProxyJump settings. A deeper chain is treated as a loop."""
 _USER_CONFIG = "~/.ssh/config"
 _CONFIG_ERROR = regex(r"^(.+?):? line (\d+): (.+)$", re.MULTILINE)
+_PROXMOX_DATABASE = Path("/var/lib/pve-cluster")
+_PROXMOX_NODES = Path("/etc/pve/nodes")
+_PROXMOX_TIMEOUT = 2.0  # seconds
 _KRL_MAGIC = b"SSHKRL\n\0"
 _IGNORED_KEYWORDS = {
     "bindinterface": "BindInterface",
@@ -286,6 +290,25 @@ async def known_keys(target: SshTarget, own: Path) -> HostKeys:
         lookups += [(path, target.host, False) for path in files]
     found = await asyncio.gather(*(_find_keys(*lookup) for lookup in lookups))
     return HostKeys(tuple(line for lines in found for line in lines))
+
+
+async def with_proxmox_keys(known: HostKeys, node: str) -> HostKeys:
+    """On a node of Proxmox VE, add the key that a peer has published, unless known_hosts has one.
+
+    Proxmox's own logins trust this file (SSHInfo.pm in pve-cluster 9.1). Only a child process reads it, because any
+    access to /etc/pve can hang.
+    """
+    if known.trusted or not _is_proxmox_node():
+        return known
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_PROXMOX_TIMEOUT):
+            published = await _find_keys(_PROXMOX_NODES / node / "ssh_known_hosts", node, is_exact=False)
+            return HostKeys((*known.lines, *published))
+    return known
+
+
+def _is_proxmox_node() -> bool:
+    return _PROXMOX_DATABASE.exists()
 
 
 def _accepted_files(own: Path) -> list[Path]:

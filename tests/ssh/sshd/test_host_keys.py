@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from corotui.errors import HostKeyError
+from corotui.ssh import openssh
 from corotui.ssh.login import LoginClient
 from corotui.ssh.prompts import NonInteractive
 from tests.support.ssh.connection_factory import ConnectionFactory
@@ -281,3 +282,20 @@ async def test_former_address_does_not_replace_a_confirmation(
     with pytest.raises(HostKeyError):
         await factory.shell(fresh.node())
     assert nothing_was_sent(fresh)
+
+
+@pytest.mark.parametrize("is_published_key", [True, False])
+async def test_node_of_proxmox_trusts_only_the_key_that_its_peer_has_published(
+    factory: ConnectionFactory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_published_key: bool
+) -> None:
+    monkeypatch.setattr(openssh, "_PROXMOX_DATABASE", tmp_path)
+    monkeypatch.setattr(openssh, "_PROXMOX_NODES", tmp_path)
+    with running(Sshd(tmp_path / "a", kinds=("ed25519", "rsa"))) as server:
+        key = server.host_keys[1] if is_published_key else make_key(tmp_path / "old", "rsa")
+        (tmp_path / "a" / "ssh_known_hosts").write_text(f"a {public(key)}")
+        if is_published_key:
+            await factory.assert_connects(server.node(), NonInteractive())
+        else:
+            with pytest.raises(HostKeyError):
+                await factory.shell(server.node())
+            assert nothing_was_sent(server)
