@@ -333,13 +333,17 @@ pmxcfs_state() {
 # pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
 # counts the writes to the database (pve-cluster 9.1, memdb.c). Unlike the state, this changes with every write.
 pmxcfs_contents() {
-    local found
+    local found key
     ! found=$(limit 3 sqlite3 -readonly /var/lib/pve-cluster/config.db 'select version from tree where inode = 0') ||
         echo "writes $found"
     found=$(pve_limit 2 head -c 524288 /etc/pve/.vmlist) || return 0
     printf 'guests %s\n' "$(printf %s "$found" | tr -d '\n')"
     found=$(pve_limit 2 sh -c 'cd /etc/pve && [ -e pve-root-ca.pem ] && echo nodes/*/pve-ssl.pem') || return 0
     echo "certificates $found"
+    # A reinstalled node keeps its certificate. The end of its join publishes its new key (Setup.pm).
+    found=$(pve_limit 2 head -c 4096 /etc/pve/local/ssh_known_hosts) || return 0
+    read -r _ key _ </etc/ssh/ssh_host_rsa_key.pub || return 0
+    case $found in *"$key"*) ;; *) echo outdated-host-key ;; esac
 }
 
 # Files

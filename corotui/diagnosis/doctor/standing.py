@@ -31,6 +31,8 @@ def standing_of(context: DiagnosisContext, node: NodeEvidence) -> NodeStanding:
         return NodeStanding.STANDALONE
     if _is_unknown_to_pmxcfs(context, node):
         return NodeStanding.REMOVED
+    if node.facts.pmxcfs is not None and node.facts.pmxcfs.has_outdated_host_key:
+        return NodeStanding.JOINING
     name = proxmox_name(node)
     for state in member_states(context):
         if state.certified is not None and name in (*state.online, *state.offline) and name not in state.certified:

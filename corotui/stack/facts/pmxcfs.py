@@ -81,6 +81,8 @@ class Pmxcfs:
     """The node of each guest, by the guest's ID."""
     certified: tuple[str, ...] | None = None
     """The nodes that have a certificate, which is the last result of a join."""
+    has_outdated_host_key: bool = False
+    """True if /etc/pve has another SSH host key for this node than its own."""
 
     @property
     def conf_differs(self) -> bool:
@@ -129,6 +131,7 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
         writes=_number(lines.get("writes", "")),
         guests=_parse_guests(lines.get("guests", "")),
         certified=tuple(_CERTIFICATE.findall(lines["certificates"])[:MAX_NODES]) if "certificates" in lines else None,
+        has_outdated_host_key="outdated-host-key" in lines,
     )
 
 

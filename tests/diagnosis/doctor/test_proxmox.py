@@ -293,3 +293,12 @@ async def test_wrong_brace_is_the_only_finding_and_removes_no_node(nodes: Nodes)
     assert [(finding.code, finding.remedies) for finding in found.findings] == [
         ("conf-refused", (CORRECT_SHARED_CONF,))
     ]
+
+
+async def test_reinstalled_member_with_its_old_certificate_has_its_join_finished(nodes: Nodes) -> None:
+    everyone = certificates("node1", "node2", "node3")
+    set_pmxcfs(nodes, mounted(), mounted())
+    set_contents(nodes, (everyone,), (everyone, "outdated-host-key"))
+    found = await findings(nodes)
+    assert errors(found) == [("proxmox-join-unfinished", "node3")]
+    assert found[0].chosen_remedies[0].node == "node3"

@@ -72,7 +72,7 @@ def _standalone(context: DiagnosisContext, node: NodeEvidence) -> Finding:
 
 
 def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`proxmox-join-unfinished`: the node has no certificate. Whatever keeps it out of the cluster comes first."""
+    """`proxmox-join-unfinished`: the node's files in /etc/pve are missing or old. Whatever keeps it out comes first."""
     if not context.is_proxmox or standing_of(context, node) is not NodeStanding.JOINING:
         return
     evidence = Evidence(f"/etc/pve/nodes/{proxmox_name(node)} has no pve-ssl.pem", joined(context.ring.members), "ls")
@@ -91,14 +91,14 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             breaks=(Subject(part_of(pmxcfs.LOGIN_FAILED), node.name),),
         )
     elif node.view.pmxcfs is not None and node.view.pmxcfs.state is PmxcfsState.OK:
-        yield Finding(
-            Severity.ERROR,
-            JOIN_UNFINISHED,
-            f"{node.name} has not finished joining the Proxmox VE cluster.",
-            why="Without its certificate, the web interface and migrations do not work for this node.",
-            evidence=(evidence,),
-            remedies=(Remedy(f"finish the join of {node.name}", node.name, _FINISH_JOIN),),
-        )
+        what = f"{node.name} has not finished joining the Proxmox VE cluster."
+        why = "Without its certificate, the web interface and migrations do not work for this node."
+        if node.facts.pmxcfs is not None and node.facts.pmxcfs.has_outdated_host_key:
+            what = f"/etc/pve has an old SSH host key for {node.name}, as after a join that did not finish."
+            why = "The other nodes cannot log in to this node, so migrations and consoles do not work."
+            evidence = Evidence("this is not the node's RSA key", node.name, "/etc/pve/local/ssh_known_hosts")
+        remedy = Remedy(f"update the certificate and the keys of {node.name}", node.name, _FINISH_JOIN)
+        yield Finding(Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,))
 
 
 def diverged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
