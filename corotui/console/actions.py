@@ -113,7 +113,9 @@ def _cluster_maintenance(console: Session) -> MaintenanceRequest:
 
 
 def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
-    """Return the keys of the actions. `subject` is the selected node name or `GridItem`."""
+    """Return the keys of the actions, which Proxmox VE lacks. `subject` is the selected node name or `GridItem`."""
+    if console.state.is_proxmox and not console.state.has_pacemaker:
+        return ()
     overview = console.overview or Overview((), (), ())
     refusal = console.refusal() if _has_pacemaker(console) else "This needs a running Pacemaker."
     if console.state.ring is None:

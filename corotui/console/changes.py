@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import InstallMethod
+from corotui.cluster.node_list import NodeEntry
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
@@ -141,6 +142,32 @@ async def plan_action(console: Session, request: ActionRequest) -> PlanDialog[Ac
 def _show_success(console: Session, outcome: Outcome) -> None:
     if not console.state.error:
         console.show_message(outcome.what)
+
+
+async def plan_join(console: Session, entries: Sequence[NodeEntry]) -> PlanDialog[FixPlan]:
+    """Plan the addition of a node to Proxmox VE. The proposal is not kept, because no rollout could apply it."""
+    workflow = console.workflow
+    join = workflow.proxmox_join
+
+    @asynccontextmanager
+    async def proposed() -> AsyncIterator[None]:
+        try:
+            if workflow.state.member_edit is None:
+                await workflow.members.propose_additions(entries)
+            workflow.require_reachable()
+            yield
+        finally:
+            workflow.members.drop_proposal()
+
+    async def execute(approved: Approved[FixPlan]) -> None:
+        async with proposed():
+            outcome = await join.execute(approved)
+        _show_success(console, outcome)
+
+    async with proposed():
+        plan = await join.plan()
+    title = f"Add {format_list(plan.impact.started)} to Proxmox VE"
+    return PlanDialog(title, plan, execute, plan.summary, plan.warnings, commands=plan.commands)
 
 
 async def plan_reboot(console: Session, request: RebootRequest) -> PlanDialog[RebootPlan]:

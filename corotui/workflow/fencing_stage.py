@@ -37,8 +37,7 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
     """Return the stage of fencing, according to the monitored cluster and the last power matrix."""
     cib = monitored_cib(state)
     if not state.has_pacemaker:
-        is_proxmox = any(facts.pmxcfs for facts in state.facts.values()) or (state.ring and state.ring.is_proxmox)
-        return FencingStage.PROXMOX if is_proxmox else FencingStage.NO_PACEMAKER
+        return FencingStage.PROXMOX if state.is_proxmox else FencingStage.NO_PACEMAKER
     if cib is None:
         may_be_running = any(facts.pacemaker_running for facts in state.facts.values()) or not state.facts
         return FencingStage.UNREAD if may_be_running else FencingStage.NOT_RUNNING

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberState
 from corotui.changes.config.proxmox.join import Join, find_join_refusals, join_remedies
-from corotui.changes.config.proxmox.refusals import NEEDS_PVECM
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.document import ConfNode, conf_nodes, option_value, parse
@@ -70,12 +69,14 @@ class ProxmoxJoin(Operations):
         summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in setup.findings]
         summary += [f"On {remedy.node}: {remedy.title}." for remedy in remedies]
         summary.append("Import the new corosync.conf into the cluster directory.")
+        # A rollout refuses the new node because it needs pvecm. `find_join_refusals` has checked that node instead.
+        others = [refusal for refusal in setup.failed_checks if (refusal.code, refusal.node) != ("proxmox", entry.name)]
         return FixPlan(
             findings,
             replace(NO_IMPACT, quorum=setup.impact.quorum, started=(entry.name,), rollback=Rollback.NONE),
             summary=tuple(summary),
             commands=remedy_commands(findings),
-            refusals=tuple(refusal for refusal in setup.failed_checks if refusal.what != NEEDS_PVECM),
+            refusals=tuple(others),
             warnings=setup.rollout.warnings,
         )
 

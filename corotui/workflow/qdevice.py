@@ -373,8 +373,7 @@ class Qdevice(Operations):
         snapshot = await self._take_snapshot()
         written = device_host(snapshot.conf)
         host = written or next((report.host for report in snapshot.reports if report.host), "")
-        is_proxmox = any(facts.pmxcfs for facts in self.state.facts.values())
-        new = without_device(snapshot.conf, is_proxmox=is_proxmox) if written else DeviceConf(snapshot.conf)
+        new = without_device(snapshot.conf, is_proxmox=self.state.is_proxmox) if written else DeviceConf(snapshot.conf)
         plan, before, after = self._plan("remove", host, snapshot, new)
         left = any(
             report.active in ("active", "failed") or report.enabled or report.certificate for report in snapshot.reports

@@ -409,6 +409,11 @@ class WorkflowState:
         return any("pacemakerd" in facts.commands for facts in self.facts.values())
 
     @property
+    def is_proxmox(self) -> bool:
+        """True if a node runs Proxmox VE, according to the facts or to the monitor."""
+        return any(facts.pmxcfs for facts in self.facts.values()) or (self.ring is not None and self.ring.is_proxmox)
+
+    @property
     def setup_steps(self) -> tuple[Step, ...]:
         """The steps before the running cluster. Without Pacemaker, Fencing is listed only while it is shown."""
         has_fencing = self.has_pacemaker or self.step is Step.FENCING

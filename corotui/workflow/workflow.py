@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from corotui.workflow.node_shells import NodeShells
     from corotui.workflow.nodes import Nodes
     from corotui.workflow.power import PowerQueries
+    from corotui.workflow.proxmox_join import ProxmoxJoin
     from corotui.workflow.pull import Pull
     from corotui.workflow.qdevice import Qdevice
     from corotui.workflow.reboots import Reboots
@@ -171,6 +172,13 @@ class Workflow(StateStore):
         from corotui.workflow.fixes import Fixes
 
         return Fixes(self, self.directory, self.shells, self.local, self.nodes, self.edit, self.builds, self.rollout)
+
+    @cached_property
+    def proxmox_join(self) -> ProxmoxJoin:
+        """Adds a node to a Proxmox VE cluster."""
+        from corotui.workflow.proxmox_join import ProxmoxJoin
+
+        return ProxmoxJoin(self, self.directory, self.fixes, self.pull)
 
     @cached_property
     def actions(self) -> Actions:

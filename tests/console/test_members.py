@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from textual.events import Paste
 
 from corotui.cluster.model import Node, Ssh
 from corotui.errors import RefusedError
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.workflow.state import MemberEdit, Step
 from tests.support import console_states
 from tests.support.open_console import console
@@ -88,3 +90,16 @@ async def test_edit_form_refuses_several_hosts() -> None:
         await ui.press("e", *",h", "down", "ctrl+u", "enter")
         assert "replace_node" not in ui.called
         assert "propose_rename" not in ui.called
+
+
+@pytest.mark.parametrize("answer", ["y", "n"])
+async def test_node_joins_proxmox_only_after_a_confirmation_and_leaves_no_proposal(answer: str) -> None:
+    state = replace(console_states.ring(), step=Step.NODES)
+    nodes = [replace(node, facts=replace(node.facts, pmxcfs=Pmxcfs(PmxcfsState.OK))) for node in state.nodes]
+    async with console(replace(state, nodes=tuple(nodes))) as ui:
+        await ui.press("a", "n", "enter")
+        await ui.until(lambda: "Join." in ui.text)
+        assert "join" not in ui.called
+        await ui.press(answer)
+        assert (("join", True) in ui.workflow.calls) is (answer == "y")
+        assert (ui.workflow.state.member_edit, ui.workflow.state.step) == (None, Step.NODES)

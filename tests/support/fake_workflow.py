@@ -91,6 +91,7 @@ class FakeWorkflow(Workflow):
     fence_devices = power = property(lambda self: FakeFencing(self))
     failover = property(lambda self: FakeFailover(self))
     fixes = property(lambda self: FakeFixes(self))
+    proxmox_join = property(lambda self: FakeJoin(self))
     pull = property(lambda self: FakePull(self))
     recovery = property(lambda self: FakeRecovery(self))
 
@@ -368,6 +369,19 @@ class FakeFailover:
 
     async def execute(self, approved: Approved[FailoverPlan]) -> Outcome:
         await self.workflow._work("failover", approved.plan.request)
+        return DONE
+
+
+@dataclass
+class FakeJoin:
+    workflow: FakeWorkflow
+    is_needed: bool = True
+
+    async def plan(self) -> FixPlan:
+        return FixPlan(summary=("Join.",))
+
+    async def execute(self, approved: Approved[FixPlan]) -> Outcome:
+        await self.workflow._work("join", self.workflow.state.member_edit is not None)
         return DONE
 
 

@@ -57,9 +57,8 @@ def _offers(finding: Finding, change: PacemakerChange) -> bool:
 def _is_same(old: Finding, new: Finding) -> bool:
     """Of a finding for several nodes, only those count that the fix has changed. The others may need a repair first."""
     started = {remedy.node for remedy in old.chosen_remedies if remedy.starts_daemon}
-    if old.node is None and started and new.node not in (None, *started):
-        return False
     changed = {remedy.node for remedy in old.chosen_remedies}
-    if old.node is None and len(changed) > 1 and new.node not in (None, *changed):
+    is_per_node = old.node is None and (bool(started) or len(changed) > 1)
+    if is_per_node and new.node not in (None, *(started or changed)):
         return False
     return is_same_fault(old, new)

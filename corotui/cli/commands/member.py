@@ -25,7 +25,6 @@ from corotui.engine.requests import KeyRotationRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.workflow.fix_plan import FixPlan
-from corotui.workflow.proxmox_join import ProxmoxJoin
 from corotui.workflow.workflow import Workflow
 
 
@@ -63,7 +62,7 @@ async def _change(
     async def prepare(workflow: Workflow) -> Change[FixPlan]:
         await propose(workflow)
         workflow.require_reachable()
-        join = ProxmoxJoin(workflow, workflow.directory, workflow.fixes, workflow.pull)
+        join = workflow.proxmox_join
         if join.is_needed:
             plan = await join.plan()
             show_plan(args, out, plan, ())

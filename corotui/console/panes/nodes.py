@@ -11,7 +11,9 @@ from corotui.cluster.finding import NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import format_list
+from corotui.console.changes import plan_join
 from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, NodeListForm
+from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
@@ -286,7 +288,9 @@ class NodesPane(StepPane):
             self.workflow.update(error="")  # the form shows it
             self._add_node(typed, error)
             return
-        if self.state.member_edit is not None:
+        if self.state.is_proxmox and self.workflow.proxmox_join.is_needed:
+            await plan_and_confirm(self.console, partial(plan_join, self.console, listed.entries))
+        elif self.state.member_edit is not None:
             self.console.go_to_step(Step.ROLLOUT)
 
     def _change_node(self, node: Node) -> None:

@@ -146,9 +146,7 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
 def _render_pacemaker(state: WorkflowState, context: RenderContext) -> list[Row]:
     if state.cluster.install.pacemaker:
         return context.text("with Pacemaker, which runs services and fences nodes", first=mark("done"))
-    if any(facts.pmxcfs for facts in state.facts.values()):
-        return []
-    if state.has_pacemaker or release_for(state.facts, state.cluster.install).grammar == 1:
+    if state.is_proxmox or state.has_pacemaker or release_for(state.facts, state.cluster.install).grammar == 1:
         return []
     return context.text("Press P to add Pacemaker, for services and fencing.", style="accent", first="  ")
 

@@ -24,7 +24,6 @@ PVE_CONF = "/etc/pve/corosync.conf"
 """The file that Proxmox VE replicates to all nodes and copies to /etc/corosync."""
 PVE_STAGED = f"{PVE_CONF}.corotui-new"
 """The new file before it is renamed. Proxmox's manual has administrators edit corosync.conf.new, so that is avoided."""
-NEEDS_PVECM = "A node must join a Proxmox VE cluster with pvecm, which also sets up its certificates and /etc/pve."
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
 """The last corosync release in which a node that joins and exits immediately can stay in process groups."""
@@ -82,10 +81,11 @@ def _refuse_member_changes(inputs: PlanInputs, joining: Sequence[str]) -> Iterat
     after = inputs.target_summary.node_names
     added = [name for number, name in after.items() if before and number not in before]
     for name in dict.fromkeys((*joining, *added)):
-        step = f"Run `corotui member add HOST` in a shell, which checks {name} and then runs `pvecm add` there."
+        step = f"Run `corotui member add HOST`, which checks {name} and then runs `pvecm add` there."
         if name in before.values():
             step = f"Run `corotui member remove {name} --dead` first. {step}"
-        yield _proxmox_refusal(NEEDS_PVECM, step, name)
+        what = "A node must join a Proxmox VE cluster with pvecm, which also sets up its certificates and /etc/pve."
+        yield _proxmox_refusal(what, step, name)
     for number, name in before.items():
         if number in after and after[number] != name:
             yield _proxmox_refusal(
