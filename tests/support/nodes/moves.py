@@ -75,9 +75,9 @@ class Site:
 
     def run(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
         """Run a command of corotui with the cluster's directory."""
-        return self._paste(["corotui", command, str(self.directory), *words])
+        return self.paste(["corotui", command, str(self.directory), *words])
 
-    def _paste(self, words: list[str]) -> subprocess.CompletedProcess[str]:
+    def paste(self, words: list[str]) -> subprocess.CompletedProcess[str]:
         is_own = words[0] == "corotui"
         done = corotui(*words[1:]) if is_own else subprocess.run(words, capture_output=True, text=True, check=False)
         self.note(f"$ {shlex.join(words)}\n{'' if '--json' in words else done.stdout}{done.stderr}[{done.returncode}]")
@@ -108,7 +108,7 @@ class Site:
             for line in _COMMAND.findall(remedy["manual"]):
                 if words := self._applicable(shlex.split(line)):
                     self.steps.append(words[1] if words[0] == "corotui" else words[0])
-                    self._paste(words)
+                    self.paste(words)
                     return True
         return False
 

@@ -1,0 +1,36 @@
+"""The replies of the real Proxmox VE to `doctor`, in the situations of `tests.bench.proxmox_recovery`."""
+
+from __future__ import annotations
+
+import json
+import lzma
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from corotui.cluster.dataclass_json import decode, encode
+from tests.support.cases.replies import Answer, Conversation, record, replay
+
+RECORDINGS = Path(__file__).parents[2] / "fixtures" / "proxmox"
+
+
+@dataclass(frozen=True)
+class RecordedSituation:
+    files: Mapping[str, str]
+    """The cluster directory."""
+    conversation: Conversation
+
+
+def record_situation(directory: Path, path: Path) -> None:
+    files = {name: (directory / name).read_text() for name in ("cluster.toml", "corosync.conf")}
+    _, conversation = record("doctor", directory, "--json")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(lzma.compress(json.dumps(encode(RecordedSituation(files, conversation))).encode()))
+
+
+def replay_situation(name: str, directory: Path, *options: str) -> Answer:
+    """Run `doctor` on a recording, in an empty folder."""
+    situation = decode(RecordedSituation, json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes())))
+    for file, content in situation.files.items():
+        (directory / file).write_text(content)
+    return replay(situation.conversation, "doctor", directory, *options)
