@@ -29,6 +29,7 @@ CONTROLLERS = ("pacemaker-controld", "crmd")
 _LONGEST_BOOT = 600.0  # seconds from the first to the last sign of one boot
 _SAME_BOOT_LINE = 2.5  # rsyslog stamps the first lines of a boot later than the journal does
 _ECHO = 60.0  # seconds in which other daemons repeat a change of quorum
+_STOPPING = 1.0  # seconds in which a stopping corosync may still log a membership
 _EARLY_BOOT = 60.0  # seconds from the first line of a boot until the system is initialized
 _LONGEST_SHUTDOWN = 1900.0  # pacemaker.service may take 30 minutes to stop
 
@@ -60,7 +61,7 @@ class EventIndex:
         self.names = NodeNames(logs)
         self.clocks = ClockOffsets(logs.events, logs.clocks_ahead)
         ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
-        self.events = list(_without_repeated_quorum(_without_repeated_members(_without_test_runs(ordered))))
+        self.events = list(_without_repeated_quorum(list(_without_repeated_members(_without_test_runs(ordered)))))
         self._positions = {id(event): position for position, event in enumerate(self.events)}
         self._by_kind: dict[tuple[LogKind, str], list[LogEvent]] = defaultdict(list)  # the node "" is all nodes
         self._by_node: dict[str, list[LogEvent]] = defaultdict(list)
@@ -290,15 +291,27 @@ def _without_test_runs(events: Sequence[LogEvent]) -> list[LogEvent]:
     return [event for event in events if event.line.program != "corosync" or (event.node, event.line.pid) not in others]
 
 
-def _without_repeated_members(events: Sequence[LogEvent]) -> list[LogEvent]:
+def _ends_of_corosync_logs(events: Sequence[LogEvent]) -> dict[str, float]:
+    """Return the time after which a node's corosync was stopped, or has logged only to another place."""
+    ends: dict[str, float] = {}
+    for event in events:
+        if event.kind is LogKind.COROSYNC_STOPPING:
+            ends[event.node] = event.at + _STOPPING
+        elif event.kind in (LogKind.COROSYNC_STARTED, LogKind.MEMBERSHIP) and event.at > ends.get(event.node, inf):
+            del ends[event.node]
+    return ends
+
+
+def _without_repeated_members(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     """Keep Pacemaker's membership messages only if corosync's are missing, and only those of the controller."""
     with_corosync = {event.node for event in events if event.kind is LogKind.MEMBERSHIP and event.ring}
-    return [
-        event
-        for event in events
-        if event.kind not in (LogKind.NODE_LOST, LogKind.NODE_JOINED)
-        or (event.node not in with_corosync and event.line.program in CONTROLLERS and event.target != event.node)
-    ]
+    ends = _ends_of_corosync_logs(events)
+    for event in events:
+        if event.kind in (LogKind.NODE_LOST, LogKind.NODE_JOINED):
+            is_echo = event.node in with_corosync and event.at <= ends.get(event.node, inf)
+            if is_echo or event.line.program not in CONTROLLERS or event.target == event.node:
+                continue
+        yield event
 
 
 def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
@@ -309,14 +322,16 @@ def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     for event in events:
         if event.kind in (LogKind.QUORUM_LOST, LogKind.COROSYNC_STOPPING) and event.line.program == "corosync":
             losses[event.node].append(event)
+    ends = _ends_of_corosync_logs(events)
     quorate: dict[str, bool] = {}
     for event in events:
-        is_new_daemon = event.kind is LogKind.PACEMAKER_STARTED and event.node not in with_corosync
+        has_corosync = event.node in with_corosync and event.at <= ends.get(event.node, inf)
+        is_new_daemon = event.kind is LogKind.PACEMAKER_STARTED and not has_corosync
         if is_new_daemon or event.kind in (LogKind.BOOT, LogKind.COROSYNC_STARTED, LogKind.COROSYNC_STOPPING):
             quorate[event.node] = False
         elif event.kind in quorum_kinds:
             is_gained = event.kind is LogKind.QUORUM_GAINED
-            is_echo = event.node in with_corosync and event.line.program != "corosync"
+            is_echo = has_corosync and event.line.program != "corosync"
             if is_echo and not is_gained:  # corosync's own line may be missing
                 is_echo = bool(_slice(losses[event.node], event.at - _ECHO, event.at + _ECHO))
             if is_echo or quorate.get(event.node) == is_gained:

@@ -237,3 +237,23 @@ def test_dependent_outage_stays_with_a_failure_whose_stop_fails_later() -> None:
     stop = "20 b controld Result of stop operation for db on b: Timed Out"
     incident = only_incident(FAILED.split("\n1 b")[0], MOVED, stop)
     assert "wiki" in [downtime.resource for downtime in incident.downtimes]
+
+
+def test_pacemaker_shows_the_members_after_the_log_of_corosync_has_ended() -> None:
+    """The package's default configuration logs to a file, which stays once corosync logs only to the journal."""
+    old_log = """
+    -60 a corosync [TOTEM ] A new membership (1.5) was formed. Members joined: 1
+    -60 a corosync [QUORUM] This node is within the primary component and will provide service.
+    -50 a corosync Node was shut down by a signal
+    -45 a controld Node b state is now member
+    -45 a controld Node c state is now member
+    """
+    fencing = """
+    0 a controld Node {0} state is now lost
+    1 a schedulerd warning: Cluster node {0} will be fenced: peer is no longer part of the cluster
+    3 a fenced notice: Operation 'reboot' targeting {0} by a for pacemaker-controld.5@a: OK (complete)
+    60 a controld Node {0} state is now member
+    """
+    logs = log_set(old_log, fencing.format("b"), shifted(fencing.format("c"), 200), nodes="a")
+    fenced = [incident for incident in analyse(logs).incidents if incident.fencings]
+    assert [(incident.nodes, incident.start - START) for incident in fenced] == [(("b",), 0), (("c",), 200)]
