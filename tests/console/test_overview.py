@@ -16,6 +16,7 @@ from corotui.console.keys import default_key
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
+from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.case import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
@@ -26,7 +27,7 @@ from corotui.monitor.symptoms import symptoms_of
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection
-from corotui.stack.pacemaker.status import Failure
+from corotui.stack.pacemaker.status import Failure, PacemakerStatus
 from corotui.workflow.fencing_stage import FencingStage
 from corotui.workflow.state import Step
 from tests.support import console_states, fencing_states, overviews
@@ -290,3 +291,9 @@ def test_header_shows_an_outage_that_only_the_doctor_has_seen() -> None:
     closed = replace(console_states.FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
     state = diagnosed(overviews.database(), closed, health=with_outages(Health(()), [closed]))
     assert {name for _, name in render_header(state, RenderContext(80, NOW)).pieces} == {"alarm"}
+
+
+def test_failed_query_is_no_reading_of_the_services() -> None:
+    ring = overviews.database(age=42).ring
+    unread = replace(ring, pacemaker=replace(ring.pacemaker, standing=PacemakerStatus.UNKNOWN, resources=()))
+    assert (stale_services_time(ring, NOW), stale_services_time(unread, NOW)) == (NOW - 42, None)

@@ -27,6 +27,7 @@ from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
+from corotui.stack.pacemaker.status import PacemakerStatus
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -42,8 +43,10 @@ _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING
 
 
 def stale_services_time(ring: Ring, now: float) -> float | None:
-    """Return when the services were last queried if that is too long ago, otherwise None."""
-    times = [state.taken_at for state in (ring.pacemaker, ring.ha) if state is not None and state.taken_at]
+    """Return when the services were last read if that is too long ago, otherwise None."""
+    has_failed = ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.UNKNOWN
+    states = (ring.ha,) if has_failed else (ring.pacemaker, ring.ha)
+    times = [state.taken_at for state in states if state is not None and state.taken_at]
     return min(times) if times and now - min(times) > SERVICES_STALE_AFTER else None
 
 

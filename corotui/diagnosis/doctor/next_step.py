@@ -178,7 +178,7 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
             continue
         if service.misplaced:
             yield f"The address of {service.name} does not lead to its primary."
-        elif service.state is ServiceState.DOWN and service.main.needs_promotion and service.main.working:
+        elif service.state is ServiceState.DOWN and service.has_only_standbys:
             yield f"{service.name} has no primary{where}."
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)

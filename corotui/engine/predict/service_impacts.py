@@ -99,7 +99,7 @@ def simulated_impacts(
         elif service.is_working and not service.main.orphaned:
             # A service is disabled afterwards if it has lost its ticket, which no node brings back.
             until = tuple(stopped) if final.state is ServiceState.DOWN else ()
-            impacts.append(ServiceImpact(service.name, ServiceEffect.STAYS_DOWN, (), until, _lacks_primary(final)))
+            impacts.append(ServiceImpact(service.name, ServiceEffect.STAYS_DOWN, (), until, final.has_only_standbys))
         elif final.is_working:
             impacts.append(ServiceImpact(service.name, ServiceEffect.STARTS, _place(final)))
         elif final.state is ServiceState.DOWN:
@@ -147,10 +147,6 @@ def _passing_impact(service: PacemakerService, results: Sequence[_StageResult]) 
 
 def _place(service: PacemakerService) -> tuple[str, ...]:
     return tuple(sorted(service.main.promoted or service.main.working))
-
-
-def _lacks_primary(service: PacemakerService) -> bool:
-    return service.main.needs_promotion and bool(service.main.working) and not service.main.promoted
 
 
 def untouched_impacts(status: Pacemaker) -> Iterator[ServiceImpact]:

@@ -106,7 +106,7 @@ def _unknown(state: Pacemaker) -> Finding:
             "pacemaker-unknown",
             f"Pacemaker is not responding on {state.asked}, so the resource states are unknown.",
             node=state.asked,
-            why="Pacemaker may be starting or stopping.",
+            why="Pacemaker's tools failed or timed out. Pacemaker may be starting, stopping or overloaded.",
             remedies=(
                 Remedy(
                     "check Pacemaker",

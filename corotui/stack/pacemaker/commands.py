@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 
@@ -55,14 +55,15 @@ def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool
     """
     if not may_fail_again and not resource.blocked:
         return command_remedy(f"clear the failures of {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
-    manual = f"{correction or _where_to_look(state, resource)} {retry_step(resource)}"
+    manual = f"{correction or where_to_look(state, resource)} {retry_step(resource)}"
     title = f"remove the cause, then let Pacemaker retry {resource.name}"
     return Remedy(title, manual=manual, pacemaker_subject=resource.name)
 
 
-def _where_to_look(state: Pacemaker, resource: Resource) -> str:
+def where_to_look(state: Pacemaker, resource: Resource, recorded_on: Sequence[str] = ()) -> str:
+    """Return how to find the error. `recorded_on` has the nodes with a failure in the CIB; crm_mon omits some."""
     failed_on = [failure.node for failure in state.failures if failure.resource == resource.name]
-    node = (*failed_on, *resource.failed_on, *resource.nodes, state.asked)[0]
+    node = (*recorded_on, *failed_on, *resource.failed_on, *resource.nodes, state.asked)[0]
     if unit := systemd_unit(resource.agent):
         line = command("journalctl", "--no-pager", "-n", "50", "-u", unit)
     else:

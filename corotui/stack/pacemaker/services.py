@@ -59,6 +59,11 @@ class PacemakerService:
         return self.state is ServiceState.DOWN and self.main.needs_promotion
 
     @property
+    def has_only_standbys(self) -> bool:
+        """True if instances are running, but none is promoted."""
+        return self.main.needs_promotion and bool(self.main.working) and not self.main.promoted
+
+    @property
     def misplaced(self) -> tuple[Resource, ...]:
         """The addresses that are running on another node than the primary."""
         return tuple(resource for resource in self.resources if resource.is_misplaced)

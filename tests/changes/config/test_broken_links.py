@@ -13,9 +13,7 @@ LINK_DOWN = ring(linked("node1", (1, "node2")), linked("node2", (1, "node1")), l
 @pytest.mark.parametrize(
     ("conf", "ignored"),
     [
-        pytest.param(
-            CONF.replace(b"totem {", b"totem {\n    hold: 200"), (1,), id="reload"
-        ),
+        pytest.param(CONF.replace(b"totem {", b"totem {\n    hold: 200"), (1,), id="reload"),
         pytest.param(STOPPED, (), id="restart"),
         pytest.param(CONF.replace(b"10.0.0.2", b"10.0.0.22"), (), id="new address of a member"),
     ],

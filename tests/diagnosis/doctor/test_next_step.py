@@ -504,3 +504,9 @@ async def test_rejected_standby_leads_back_to_the_absent_nodes(scene: Scene) -> 
     scene.recording["cib"] = scene.recording["cib"].replace("master-pgsql", "other")
     step = await scene.guidance()
     assert (step.finding.code, step.title) == ("resource-not-promoted", "bring node2 back")
+
+
+async def test_database_whose_address_is_stopped_is_not_said_to_lack_its_primary(scene: Scene) -> None:
+    address = ".//resource[@resource_agent='ocf:heartbeat:IPaddr2']"
+    scene.status = without(edited(scene.status, address, role="Stopped", active="false"), f"{address}/node")
+    assert (await scene.guidance()).outage.startswith("pgsql is down.")

@@ -335,7 +335,10 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
             "own procedure. With `rebuild` in cluster.toml, corotui runs that procedure for you."
         )
         return Remedy(title, node, manual=manual)
-    manual = f"The old data stays in {kept_directory(data)}. If the second command fails, repeat the first two."
+    manual = (
+        f"The old data stays in {kept_directory(data)}. {node} keeps its own .conf files, so correct any error in them "
+        "first. If the second command fails, repeat the first two."
+    )
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
