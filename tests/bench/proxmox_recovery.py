@@ -101,13 +101,11 @@ def _standalone_with_new_guest(site: ProxmoxSite) -> None:
 
 
 def _new_qnetd_certificates(site: ProxmoxSite) -> None:
-    assert site.practice.qnetd is not None
     _dead(site)
     assert site.follow()
     site.steps.clear()
-    host = f"root@{site.practice.qnetd.host}"
-    done = site.paste(["corotui", "qdevice", "add", str(site.directory), host, "--yes", "--accept-new-host-keys"])
-    assert done.returncode == 0, done.stderr
+    site.pvecm_add_device()
+    site.run("pull")
     site.on("qnetd", "rm -r /etc/corosync/qnetd/nssdb; corosync-qnetd-certutil -i; systemctl restart corosync-qnetd")
     time.sleep(10)
 

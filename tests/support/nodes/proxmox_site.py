@@ -70,7 +70,9 @@ class ProxmoxSite(Site):
         self.on(name, f"ssh-keyscan {first} >/root/.ssh/known_hosts; cd /; {join} || [ $? = 124 ]")
 
     def form(self) -> None:
-        """Create the cluster with pvecm, and save its state on each node."""
+        """Create the cluster with pvecm, and save its state on each node, unless an earlier run has done that."""
+        if all(on_all(self.practice, f"ls {_SAVED} || true").values()):
+            return
         on_all(self.practice, f"{_FRESH}\nsystemctl start pve-cluster; pvecm updatecerts")
         self.on("node1", f"pvecm create pve --link0 {self.host('node1')}")
         for name in self.names[1:]:
@@ -94,20 +96,23 @@ class ProxmoxSite(Site):
         done = self.run("adopt", f"root@{self.host('node1')}", "--key", key, "--accept-new-host-keys")
         assert done.returncode == 0, done.stderr
 
+    def pvecm_add_device(self) -> None:
+        """Set up the quorum device for node1 and node2."""
+        host = self.practice.node("qnetd").host
+        key = self.on("node1", "cat /root/.ssh/id_rsa.pub") + "\n"
+        self.on("qnetd", "mkdir -p /root/.ssh; cat >>/root/.ssh/authorized_keys", key)
+        for name in self.names[:2]:
+            self.on(name, "command -v corosync-qdevice || apt-get install -qq corosync-qdevice")
+        self.on("node1", f"ssh-keyscan {host} >/root/.ssh/known_hosts; pvecm qdevice setup {host} --force")
+        self.on("node1", "timeout 40 sh -c 'until pvecm status | grep -q \"Total votes: *3\"; do sleep 1; done'")
+
     def try_pvecm(self) -> None:
-        """Fail unless pvecm can still remove and add a node and the quorum device. The members are node1 and node2."""
-        assert self.practice.qnetd is not None
-        qnetd = self.practice.qnetd
+        """Fail unless pvecm can still remove and add a node and the quorum device."""
         self.on("node1", "! grep -q 'device {' /etc/pve/corosync.conf || pvecm qdevice remove")
         self.on("node3", f"ip link set eth0 up\n{_FRESH}\nsystemctl start pve-cluster; pvecm updatecerts")
         time.sleep(5)  # until the others have noticed
         self.on("node1", "! grep -q 'name: node3' /etc/pve/corosync.conf || pvecm delnode node3")
-        key = self.on("node1", "cat /root/.ssh/id_rsa.pub") + "\n"
-        self.on(qnetd.name, "mkdir -p /root/.ssh; cat >>/root/.ssh/authorized_keys", key)
-        for name in self.names[:2]:
-            self.on(name, "command -v corosync-qdevice || apt-get install -qq corosync-qdevice")
-        self.on("node1", f"ssh-keyscan {qnetd.host} >/root/.ssh/known_hosts; pvecm qdevice setup {qnetd.host} --force")
-        self.on("node1", "timeout 40 sh -c 'until pvecm status | grep -q \"Total votes: *3\"; do sleep 1; done'")
+        self.pvecm_add_device()
         self.on("node1", "pvecm qdevice remove")
         self.pvecm_add("node3")
         self.on("node3", "pvecm status | grep -q 'Total votes: *3'")
