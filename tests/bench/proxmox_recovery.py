@@ -106,7 +106,8 @@ def _new_qnetd_certificates(site: ProxmoxSite) -> None:
     site.steps.clear()
     site.pvecm_add_device()
     site.run("pull")
-    site.on("qnetd", "rm -r /etc/corosync/qnetd/nssdb; corosync-qnetd-certutil -i; systemctl restart corosync-qnetd")
+    site.on("qnetd", "cd /etc/corosync/qnetd; rm -r nssdb; corosync-qnetd-certutil -i; chown -R coroqnetd nssdb")
+    site.on("qnetd", "systemctl restart corosync-qnetd")
     time.sleep(10)
 
 
