@@ -6,7 +6,7 @@ NAME is a running practice cluster (`--nodes 3 --links 2 --installed --qnetd --u
 installed pve-cluster. The script erases its state. A run fails if the cluster does not end healthy, if node1 and node2
 lose a quorum that they had, if a guest's configuration is lost, or if `pvecm` can no longer remove and add a node and
 the quorum device. Where the screen refers to a procedure of the manual, the script carries that out.
-Prints one JSON document for each run. --record saves the nodes' replies to the first `doctor`, for the quick tests.
+Prints one JSON document for each run. --record saves the nodes' replies before each step, for the quick tests.
 """
 
 from __future__ import annotations
@@ -162,7 +162,7 @@ def run(site: ProxmoxSite, name: str, folder: Path | None, result: dict[str, obj
     site.restore()
     situation.cause(site)
     if folder is not None:
-        record_situation(site.directory, folder / f"{name}.json.xz")
+        site.on_diagnosis = lambda: record_situation(site.directory, folder / f"{name}-{len(site.steps)}.json.xz")
     majority = list(_TWO) if situation.has_quorum else []
     with QuorumWatch(site.practice, majority or ["node1"]) as watch:
         is_healthy = site.follow()

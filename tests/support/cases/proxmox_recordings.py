@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import lzma
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,7 +26,8 @@ def record_situation(directory: Path, path: Path) -> None:
     files = {name: (directory / name).read_text() for name in ("cluster.toml", "corosync.conf")}
     _, conversation = record("doctor", directory, "--json")
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(lzma.compress(json.dumps(encode(RecordedSituation(files, conversation))).encode()))
+    text = json.dumps(encode(RecordedSituation(files, conversation))).replace(str(directory), directory.name)
+    path.write_bytes(lzma.compress(re.sub(r"/[\w./-]*/practice_key", "practice_key", text).encode()))
 
 
 def replay_situation(name: str, directory: Path, *options: str) -> Answer:

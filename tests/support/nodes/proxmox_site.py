@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -38,6 +39,13 @@ class ProxmoxSite(Site):
     guests: set[str] = field(default_factory=set)
     procedures: dict[str, Callable[[], None]] = field(default_factory=dict)
     """The manual's procedures, by the title of the section to which the screen refers."""
+    on_diagnosis: Callable[[], None] = lambda: None
+
+    def run(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
+        done = super().run(command, *words)
+        if command == "doctor" and "--fix" not in words:
+            self.on_diagnosis()
+        return done
 
     def on(self, name: str, script: str, stdin: str = "") -> str:
         return inside(self.practice, name, script, stdin=stdin)
