@@ -8,9 +8,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from corotui.cluster.destination import NodeEntry
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import InstallMethod
-from corotui.cluster.node_list import NodeEntry
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm

@@ -70,13 +70,13 @@ class ProxmoxJoin(Operations):
         summary += [f"On {remedy.node}: {remedy.title}." for remedy in remedies]
         summary.append("Import the new corosync.conf into the cluster directory.")
         # A rollout refuses the new node because it needs pvecm. `find_join_refusals` has checked that node instead.
-        others = [refusal for refusal in setup.failed_checks if (refusal.code, refusal.node) != ("proxmox", entry.name)]
+        failed = [refusal for refusal in setup.failed_checks if (refusal.code, refusal.node) != ("proxmox", entry.name)]
         return FixPlan(
             findings,
             replace(NO_IMPACT, quorum=setup.impact.quorum, started=(entry.name,), rollback=Rollback.NONE),
             summary=tuple(summary),
             commands=remedy_commands(findings),
-            refusals=tuple(others),
+            refusals=tuple(failed),
             warnings=setup.rollout.warnings,
         )
 
