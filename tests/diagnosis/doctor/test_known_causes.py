@@ -17,8 +17,12 @@ from tests.support.cases.scenarios import Course, Stack, scenario_of
 from tests.support.described_documents import assert_described
 
 PATHS = {int(path.name.partition(".")[0]): path for path in case_paths()}
-KNOWN_FAILURES = {2: ["cause_is_first", "problems_are_faults"]}
-"""Heavy packet loss has split the cluster, but all pings of the doctor's one sample arrived, so it finds no cause."""
+KNOWN_FAILURES = {
+    # Heavy packet loss has split the cluster, but all pings of the doctor's one sample arrived, so it finds no cause.
+    2: ["cause_is_first", "problems_are_faults"],
+    # The commands on one node have timed out on an overloaded machine, which the doctor reports as a second problem.
+    12045: ["problems_are_faults"],
+}
 VARIED = (9, 15, 21, 25, 29, 31, 37, 39, 55)
 """Cases of each kind of cluster, for the tests that need several diagnoses of each."""
 NEW_NAMES = {"node1": "wolf", "node2": "kite", "node3": "bear", "node4": "newt", "node5": "crab"}

@@ -206,7 +206,9 @@ def _describe_losses(
         links = {ends[0] for ends in counts}
         lost = PingCount(sum(count.sent for count in counts.values()), sum(count.answered for count in counts.values()))
         sides = f"{node} and the other nodes" if node else format_list(pairs[0])
-        splits_cluster = any(pair in apart for pair in pairs) or (node is not None and context.is_outside_ring(node))
+        # The links between two nodes can be up again while one of them is still outside the cluster.
+        is_divided = any(pair in apart or len(set(pair) & set(context.ring.members)) == 1 for pair in pairs)
+        splits_cluster = is_divided or (node is not None and context.is_outside_ring(node))
         on_link = f"on link {min(links)} " if len(links) == 1 < len(link_numbers(context)) else ""
         yield Finding(
             Severity.ERROR if splits_cluster else Severity.WARNING,
