@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.commands import command
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
@@ -393,6 +394,10 @@ def _without_quorum(
     evidence = tuple(_partition_evidence(part) for part in parts)
     forced = force_quorum_remedies(views, parts[0].reporters[0])
     if unheard:
+        manual = "If these nodes cannot return in time, `corotui doctor` offers to continue without them."
+        if forced:  # on Proxmox VE, the doctor has no such step
+            removal = command("corotui", "member", "remove", *unheard, "--dead")
+            manual = f"Power them on, or repair their network. If they are off and will never return, run `{removal}`."
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,
@@ -402,13 +407,7 @@ def _without_quorum(
                 "quorum on the other nodes, or both sides could write data."
             ),
             evidence=evidence,
-            remedies=(
-                Remedy(
-                    f"start {joined(unheard)}",
-                    manual="If these nodes cannot return in time, `corotui doctor` offers to continue without them.",
-                ),
-                *forced,
-            ),
+            remedies=(Remedy(f"start {joined(unheard)}", manual=manual), *forced),
         )
     needed = next(
         (f", {format_count(view.quorum, 'vote')} needed" for view in responding_views(views) if view.quorum), ""

@@ -121,7 +121,7 @@ class FencingPane(StepPane):
             KeyBinding("e", "edit", self._edit, "change the selected device and its peers", reason or no_device),
             KeyBinding("x", "remove", self._remove, "remove the selected device, or all", reason or no_device),
             KeyBinding("r", "check", self._check, "read each node's power state from its peers", no_query),
-            failover_key(self.console, self._fence_test),
+            *(() if state.is_proxmox else (failover_key(self.console, self._fence_test),)),
         )
 
     @property

@@ -246,9 +246,8 @@ class OverviewPane(ClusterPane):
         reboot = reboot_key(self.console, node)
         test = failover_key(self.console)
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
-        tests = () if state.is_proxmox else (test,)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
-        return (self._fix_key(), reboot, *tests, *actions, *corosync, refresh, self._fold_key())
+        return (self._fix_key(), reboot, test, *actions, *corosync, refresh, self._fold_key())
 
     def _fix_key(self) -> KeyBinding:
         about = "take the doctor's next step; shows the plan first"
