@@ -36,10 +36,11 @@ from corotui.monitor.pacemaker.codes import UNCLEAN
 from corotui.monitor.pacemaker.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
-from corotui.stack.pacemaker.commands import pause_command
+from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status_xml import parse_status
+from tests.support import overviews
 from tests.support.cibs import edited, without
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import (
@@ -510,3 +511,8 @@ async def test_database_whose_address_is_stopped_is_not_said_to_lack_its_primary
     address = ".//resource[@resource_agent='ocf:heartbeat:IPaddr2']"
     scene.status = without(edited(scene.status, address, role="Stopped", active="false"), f"{address}/node")
     assert (await scene.guidance()).outage.startswith("pgsql is down.")
+
+
+def test_error_is_looked_for_on_the_node_whose_failure_only_the_cib_has() -> None:
+    state = overviews.database().ring.pacemaker
+    assert "` on node9," in where_to_look(state, overviews.DB, ["node9"])

@@ -11,6 +11,7 @@ from tests.support.cases.proxmox_recordings import RECORDINGS, replay_situation
 # The code and the node of the first finding, and whether corotui takes the next step itself.
 EXPECTED = {
     "dead-0": ("node-unreachable", "node3", False),
+    "majority-dead-0": ("node-unreachable", "node2", False),
     "one-readdressed-0": ("node-unreachable", "node3", False),
     "quorum-device-0": ("qdevice-certificate-untrusted", None, False),
     "reinstalled-0": ("node-unreachable", "node3", False),
@@ -18,15 +19,23 @@ EXPECTED = {
     "split-0": ("split-brain", None, False),
     "standalone-0": ("pmxcfs-standalone", "node3", False),
     "typo-0": ("conf-refused", None, False),
+    "unfinished-rejoin-1": ("host-firewall", "node3", True),
+    "unfinished-rejoin-2": ("proxmox-join-unfinished", "node3", True),
 }
 
 
 @pytest.mark.parametrize("name", sorted(path.name.partition(".")[0] for path in RECORDINGS.iterdir()))
-def test_cause_is_the_next_step_and_pacemaker_is_not_mentioned(name: str, tmp_path: Path) -> None:
+def test_cause_comes_first_and_pacemaker_is_not_mentioned(name: str, tmp_path: Path) -> None:
     answer = replay_situation(name, tmp_path, "--json")
     first = answer.document["findings"][0]
     step = answer.document["next_step"]
     assert answer.unrecorded == []
     assert (first["code"], first["node"], step["automatic"]) == EXPECTED[name]
-    assert step["code"] == first["code"]
+    effects = [item["code"] for item in answer.document["findings"] if item["role"] == "effect"]
+    assert step["code"] in (first["code"], *effects)
     assert "pacemaker" not in replay_situation(name, tmp_path).stdout.lower()
+
+
+def test_survivor_without_quorum_is_told_how_to_remove_the_dead_nodes(tmp_path: Path) -> None:
+    step = replay_situation("majority-dead-0", tmp_path, "--json").document["next_step"]
+    assert "`corotui member remove node2 node3 --dead`" in step["remedies"][0]["manual"]
