@@ -1,4 +1,4 @@
-"""Keeps the memory of a process flat that runs for days, such as the console, `watch` or the exporter."""
+"""Limits the memory of a process that runs for days, such as the console, `watch` or the exporter."""
 
 from __future__ import annotations
 

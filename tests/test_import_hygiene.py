@@ -15,6 +15,7 @@ LOG = CHECKOUT / "tests/fixtures/incidents/postgresql-2.1/node1.log.gz"
 
 COMMON = (
     "classes",
+    "memory",
     "patterns",
     "cli",
     "cluster",
