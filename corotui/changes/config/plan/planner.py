@@ -8,7 +8,6 @@ from dataclasses import replace
 from corotui.changes.config.link_detour import DetourStage
 from corotui.changes.config.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.changes.config.model import LinkMove, Plan, PlanReport
-from corotui.changes.config.plan.broken_links import broken_links
 from corotui.changes.config.plan.config_version import conf_without_links, with_raised_version
 from corotui.changes.config.plan.forecast import (
     quorum_during_rollout,
@@ -21,7 +20,7 @@ from corotui.changes.config.plan.link_refusals import find_link_refusals, remove
 from corotui.changes.config.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.changes.config.plan.members import MemberPlanner
 from corotui.changes.config.plan.new_nodes import query_additions
-from corotui.changes.config.plan.node_move import node_move_actions, plan_node_move
+from corotui.changes.config.plan.node_move import broken_links, node_move_actions, plan_node_move
 from corotui.changes.config.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.changes.config.plan.report import (
     DIRECTORY,
@@ -126,7 +125,8 @@ def make_plan(given: PlanInputs) -> Plan:
         actions = node_move_actions(inputs, actions, link_move)
     plan = build_plan(inputs, actions, writes_conf=True, writes_key=True)
     plan = replace(plan, version_raise=version_raise, link_move=link_move, link_detour=link_detour)
-    plan = replace(plan, broken_links=broken_links(inputs, actions))
+    if actions.moved_nodes:
+        plan = replace(plan, broken_links=broken_links(inputs))
     plan = with_publisher(plan, inputs)
     rollback = Rollback.NONE if inputs.options.keep_failed else Rollback.AUTOMATIC
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), rollback)
