@@ -28,6 +28,7 @@ from corotui.console.render.layout import LazyRow, RenderContext, Row, StyledLin
 from corotui.console.widgets import RowList
 
 CAPACITY = 2000  # entries kept; the oldest output is dropped first
+SCRIPT_CAPACITY = 2_000_000  # characters; each automatic diagnosis adds scripts of many kilobytes
 _MERGE_WINDOW = 1.0  # seconds within which the same command on another node joins an entry
 _MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
@@ -73,7 +74,7 @@ class LogEntry:
     failures: dict[str, str] = field(default_factory=dict)
     """A description of the failure for each node on which the command failed, by node name."""
     full_command: str = ""
-    """The command with its script, ready to be pasted into a shell."""
+    """The command with its script, ready to be pasted into a shell. Empty once many newer scripts have followed."""
     merge_key: str = ""
     """An identifier that is equal for the same command on different nodes, so that their log entries can be merged."""
     is_summary: bool = False
@@ -188,8 +189,17 @@ class ActivityLog:
             if step := self._steps.get(event.node) or self._steps.get(None):
                 entry.purpose = f'step "{step}" on'
             self.append(entry)
+            self._forget_old_scripts()
         entry.running.add(run)
         self._running[run] = entry
+
+    def _forget_old_scripts(self) -> None:
+        """Keep only the newest scripts. The one-line text of an older command stays."""
+        size = 0
+        for entry in reversed(self.entries):
+            if size > SCRIPT_CAPACITY:
+                entry.full_command = ""
+            size += len(entry.full_command)
 
     def _merge_into_recent(self, kind: EntryKind, merge_key: str, node: str, timestamp: float) -> LogEntry | None:
         """Add the node to a recent entry that shows the same command or text for other nodes.

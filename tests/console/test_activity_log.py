@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, NodeState, Note
-from corotui.console.activity_log import CAPACITY, ActivityLog, render_log, summarize_command
+from corotui.console.activity_log import CAPACITY, SCRIPT_CAPACITY, ActivityLog, render_log, summarize_command
 from corotui.console.render.layout import RenderContext
 from corotui.console.style import StyleContext
 from corotui.stack.messages import explain_with_codes
@@ -155,3 +155,11 @@ async def test_flood_of_command_output_does_not_block_keyboard_input() -> None:
         assert ui.step == "prerequisites"
         assert "[bold red]not markup[/]" in ui.text
         assert len(ui.session.activity_log.entries) <= 2000
+
+
+def test_old_commands_stay_in_the_log_without_their_scripts() -> None:
+    feed = ActivityLog()
+    script = "true\n" * (SCRIPT_CAPACITY // 50)
+    for run in range(30):
+        feed.add_event(CommandStarted(node="node1", command="sh -s x", run=run, at=NOW, script=script, merge_key="x"))
+    assert [bool(entry.full_command) for entry in feed.entries] == [False] * 20 + [True] * 10
