@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import textwrap
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
+from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import lines_of
 from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes, render_stability
 from corotui.console.render.ring import render_ring
 from corotui.monitor.health import cluster_health
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_votes
@@ -28,18 +30,25 @@ def ring_exit_code(ring: Ring) -> int:
     return exit_codes.FAILED if cluster_health(ring).has_fault else exit_codes.DONE
 
 
-def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
-    """Print a summary line, followed by the overview, the links and the quorum device as the console shows them."""
+def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Sequence[RingEvent] = ()) -> None:
+    """Print a summary line and the diagnosed causes, then the overview, links and quorum device as in the console."""
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
     headline = textwrap.wrap(f"{cluster}: {ring_summary(ring)}", context.width, break_on_hyphens=False)
+    for event in causes:
+        headline += textwrap.wrap(_describe_cause(event), context.width, break_on_hyphens=False)
     summary = [*headline, *textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring)]
     summary += lines_of(plain_text(render_stability(ring, context)))
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
     out.lines(summary, _overview_lines(ring, context, out.verbose), lines_of(plain_text(rows).rstrip()))
+
+
+def _describe_cause(event: RingEvent) -> str:
+    cause = "Cause" if event.fields.is_certain else "Likely cause"
+    return f"{cause}, as diagnosed at {format_clock(event.at)}: {event.fields.title}."
 
 
 def _overview_lines(ring: Ring, context: RenderContext, lists_devices: bool) -> list[str]:

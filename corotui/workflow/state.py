@@ -427,6 +427,11 @@ class WorkflowState:
         return self.diagnosis
 
     @property
+    def has_planned_symptoms(self) -> bool:
+        """True during a change, whose symptoms may be planned and pass quickly."""
+        return self.reboot is not None or (self.progress is not None and self.progress.running)
+
+    @property
     def is_formed(self) -> bool:
         """True if the nodes were seen to form a cluster. The package's default configuration forms none."""
         if self.ring is None or self.conf is None:

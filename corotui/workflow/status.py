@@ -10,7 +10,7 @@ from corotui.cluster.finding import by_severity
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
-from corotui.monitor.model import Ring
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.service_probes import try_services, with_attempts
 from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
@@ -61,6 +61,15 @@ class StatusQuery(Operations):
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)
+
+    def recorded_causes(self, ring: Ring, look_back: float) -> list[RingEvent]:
+        """Return the causes that a console or `watch` has diagnosed in the last `look_back` seconds, if they last."""
+        if not ring.findings or not self.directory.history_db.exists():
+            return []
+        from corotui.diagnosis.doctor.recorded_causes import recorded_causes  # a healthy cluster never needs these
+        from corotui.monitor.history.store import latest_events
+
+        return recorded_causes(latest_events(self.directory, time.time() - look_back), ring)
 
     def _stored_past(self, age: float) -> RingPast:
         if not self.directory.history_db.exists():

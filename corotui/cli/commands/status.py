@@ -24,13 +24,14 @@ async def status(args: argparse.Namespace, out: Output) -> int:
         await workflow.connect_while_importing("status")
         ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT, probes=True)
         cluster = workflow.state.cluster.name
+        causes = workflow.status.recorded_causes(ring, RECENT)
     if args.check:
         state = check_state(ring)
         out.document({"state": state.name, **ring_document(ring)})
         out.data(check_line(cluster, ring))
         return state
     out.document(ring_document(ring))
-    print_ring(out, cluster, ring, now=time.time())
+    print_ring(out, cluster, ring, now=time.time(), causes=causes)
     out.findings(ring.findings if out.verbose else list(map(referring_to_doctor, ring.findings)), title="")
     out.refer_to_manual(ring.findings)
     return ring_exit_code(ring)

@@ -128,10 +128,9 @@ class OverviewPane(ClusterPane):
         return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
 
     def _render_causes(self, ring: Ring, context: RenderContext, most: int) -> list[Row]:
-        """Return what the doctor has found. During a change, the symptoms may be planned and pass quickly."""
+        """Return what the doctor has found."""
         diagnosis = self.state.diagnosis
-        progress = self.state.progress
-        if diagnosis is None or self.state.reboot is not None or (progress is not None and progress.running):
+        if diagnosis is None or self.state.has_planned_symptoms:
             return []
         if self.state.current_diagnosis is None:
             return render_earlier_diagnosis(diagnosis, ring, context, most)

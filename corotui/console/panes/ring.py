@@ -160,11 +160,12 @@ class RingPane(ClusterPane):
         return self._timeline.cursor is not None
 
     def _render_timeline(self, ring: Ring, context: RenderContext) -> list[Row]:
-        """A fault that the list has to show now gets more of the pane."""
+        """A fault that the list has to show now gets more of the pane, but leaves room for the timeline."""
         height = self.last_size.height - 2  # the title and the rule
         needed = _MIN_LIST if ring.healthy or self._is_past else 2 * _MIN_LIST
         room = min(_MAX_TIMELINE, height - max(needed, height * 2 // 5 if self.last_size.width >= WIDE else 0))
         sentences = [] if self._is_past else render_stability(ring, context)
+        room = max(room, min(_MIN_TIMELINE + len(sentences), height - _MIN_LIST))
         if room - len(sentences) < _MIN_TIMELINE or not (ring.stability or self._is_past):
             return sentences
         return [*sentences, *self._timeline.render(ring, context, room - len(sentences)), Row(context.rule())]

@@ -78,6 +78,8 @@ def render_header(
         facts.append("failover test" if test.current is None else f"testing {test.current.plan.title}")
     glyph, style = _look(state, troubles, is_stale=bool(stale))
     texts = _describe_troubles(troubles, facts)
+    if troubles and (cause := _describe_cause(state, ring)):
+        texts = [*_describe_troubles(troubles[:1], [cause, *facts]), *texts]
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
     for left in lefts:
         for right in rights:
@@ -160,6 +162,18 @@ def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str]) -> lis
     counted = [describe_trouble(trouble, counts=True) for trouble in troubles[:1]]
     forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
     return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]
+
+
+def _describe_cause(state: WorkflowState, ring: Ring) -> str:
+    """Return the first diagnosed cause in the words of its code, because its sentence would not fit."""
+    diagnosis = state.current_diagnosis
+    if diagnosis is None or state.has_planned_symptoms:
+        return ""
+    causes = diagnosis.lasting_causes(ring)
+    if not causes or causes[0] != diagnosis.problems[0]:
+        return ""
+    name = causes[0].code.replace("-", " ")
+    return f"cause: {name}" if causes[0].certain else f"likely cause: {name}"
 
 
 def _describe_age(ring: Ring, now: float) -> str:

@@ -80,6 +80,14 @@ class Guidance:
 NO_GUIDANCE = Guidance()
 
 
+def explains_more(code: str, node: str | None, ring: Ring) -> bool:
+    """True if a diagnosed problem says more than the monitor does, and its node still has a symptom."""
+    symptoms = [finding for finding in ring.findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
+    if not symptoms or code in {LINK_DOWN, *TRANSIENT_CODES, *(finding.code for finding in symptoms)}:
+        return False
+    return node is None or any(node in affected_nodes(finding) for finding in symptoms)
+
+
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
     """What the doctor has concluded about the live cluster."""
@@ -103,15 +111,7 @@ class Diagnosis:
 
     def lasting_causes(self, ring: Ring) -> list[Finding]:
         """Return the problems that say more than the monitor does, and whose nodes still have a symptom."""
-        symptoms = [finding for finding in ring.findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
-        codes = {LINK_DOWN, *TRANSIENT_CODES, *(finding.code for finding in symptoms)}
-        troubled = {node for finding in symptoms for node in affected_nodes(finding)}
-        causes = []
-        for finding in self.problems:
-            is_over = finding.node is not None and finding.node not in troubled
-            if symptoms and finding.code not in codes and not is_over:
-                causes.append(finding)
-        return causes
+        return [finding for finding in self.problems if explains_more(finding.code, finding.node, ring)]
 
     def replaces(self, earlier: Diagnosis | None, ring: Ring | None) -> bool:
         """False for a preliminary result that would only take a known cause off the screen."""
