@@ -24,6 +24,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import ClassVar, Self, TypeVar
 
+from corotui.error_lines import error_summary
+
 NOTHING_CHANGED = "Nothing was changed."
 UNRESPONSIVE_ADVICE = (
     "Try again. If the node still does not respond, check its power and network, and that sshd is running."
@@ -88,8 +90,7 @@ class CommandError(WorkError):
         self, *, node: str, command: str, returncode: int | None, output: str, next_step: str = "", purpose: str = ""
     ) -> None:
         ended = "was killed by a signal" if returncode is None else f"exited with status {returncode}"
-        last = " | ".join(line.strip() for line in output[-400:].split("\n") if line.strip())
-        detail = f": {last}" if last else ""
+        detail = f": {error_summary(output)}" if output.strip() else ""
         subject = f"The command to {purpose}" if purpose else f"`{command}`"
         super().__init__(f"{subject} {ended}{detail}", node=node, changed="", next_step=next_step)
         self.command = command

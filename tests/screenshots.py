@@ -184,15 +184,11 @@ async def take_list(folder: Path) -> None:
 
 async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     """Take a screenshot of each step of the setup, then of a fault and its diagnosis."""
-    for node in ("node2", "node3"):
-        practice.inject("host-firewall", node, name=NAME)
     await camera.press("enter")
     await camera.press("6")
     await camera.take_both("nodes")
     await camera.press("right")
     await camera.take_both("prerequisites")
-    practice.heal(name=NAME)  # the same fault is needed again later
-    await camera.press("r")
     await camera.press("enter")
     await camera.take_both("software")
     await camera.press("c")

@@ -153,7 +153,7 @@ class Gate:
 
     def _catch_signals(self) -> None:
         if not self._is_catching:
-            handlers = stop_on_signals(self.workflow.stop, self._out, interrupt=self.workflow.interrupt)
+            handlers = stop_on_signals(self.workflow, self._out)
             self._signal_checks.append(self._signals.enter_context(handlers))
             self._is_catching = True
 

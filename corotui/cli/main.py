@@ -89,7 +89,7 @@ def _run_guarded(arguments: Sequence[str], out: Output) -> int:
     except KeyboardInterrupt:
         out.info("Interrupted.")
         return exit_codes.INTERRUPTED
-    except Exception as error:
+    except Exception as error:  # no traceback may reach the operator
         errors = list(leaves(error)) if isinstance(error, ExceptionGroup) else [error]
         for leaf in errors:
             if isinstance(leaf, BrokenPipeError | OutputError):  # `main` reports these

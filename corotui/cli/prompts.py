@@ -9,7 +9,7 @@ from corotui.cli.output import Output, has_terminal
 from corotui.cli.terminal_input import prompt_secret, prompt_text
 from corotui.cluster.phrasing import format_list
 from corotui.errors import RefusedError
-from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey
+from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey
 
 
 async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> None:
@@ -72,28 +72,37 @@ class TerminalPrompter:
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._secret(f"{node}: {prompt.strip() or 'Password:'} ")
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        return await self._shared(node, f"{node}: {prompt.strip()} ", others)
+
     async def passphrase(self, path: str) -> Secret | None:
         return await self._secret(f"Passphrase for {path}: ")
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
+        notice = ""
+        if is_retry:
+            notice = f"{node}: wrong password. Try again."
+        elif others:
+            notice = f"{node}: sudo requires a password for {user}. You can then reuse it on {format_list(others)}."
+        return await self._shared(node, f"{node}: sudo password for {user}: ", others, notice)
+
+    async def _shared(self, node: str, prompt: str, others: Sequence[str], notice: str = "") -> SharedPassword | None:
         if not self._can_prompt():
             return None
-        names = format_list(others)
         async with self._lock:
             # Prompt for the password first. Some operators type it immediately, and it would be echoed at the
             # yes/no prompt about the other nodes.
-            if is_retry:
-                self._out.important(f"{node}: wrong password. Try again.")
-            elif others:
-                self._out.important(f"{node}: sudo requires a password for {user}. You can then reuse it on {names}.")
-            password = await prompt_secret(self._out, f"{node}: sudo password for {user}: ")
+            if notice:
+                self._out.important(notice)
+            password = await prompt_secret(self._out, prompt)
             if password is None:
                 return None
-            answer = await prompt_text(self._out, f"Use the same password on {names}? [Y/n] ") if others else None
+            question = f"Use the same password on {format_list(others)}? [Y/n] "
+            answer = await prompt_text(self._out, question) if others else None
         is_shared = answer is not None and answer.strip().lower() in ("", "y", "yes")
-        return SudoAnswer(password, (node, *others) if is_shared else (node,))
+        return SharedPassword(password, (node, *others) if is_shared else (node,))
 
     async def confirm(self, question: str, explanation: str) -> bool:
         if not self._can_prompt():

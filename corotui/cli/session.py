@@ -18,6 +18,7 @@ from corotui.cluster.suggestions import Target
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, RefusedError, UsageError, is_known_error, known_errors
+from corotui.workflow.state_store import StateStore
 from corotui.workflow.workflow import Workflow
 
 
@@ -92,27 +93,25 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 @contextmanager
-def stop_on_signals(
-    request_stop: Callable[[], None], out: Output, *, interrupt: Callable[[], None] | None = None
-) -> Iterator[Callable[[], bool]]:
-    """Make SIGINT, SIGTERM and SIGHUP call `request_stop` instead of terminating the process, within this context.
+def stop_on_signals(store: StateStore, out: Output) -> Iterator[Callable[[], bool]]:
+    """Make SIGINT, SIGTERM and SIGHUP stop the work at a safe point instead of terminating the process.
 
-    SIGINT and SIGTERM call `interrupt` instead, if it is given. SIGHUP does not, because the terminal is gone.
-    A closed output pipe does not terminate the process either. Yields a function that returns True after a signal.
+    Some work continues after SIGHUP; see `StateStore.hang_up`. A closed output pipe does not terminate the process
+    either. Yields a function that returns True after a signal that stops the work.
     """
     received: list[signal.Signals] = []
     loop = asyncio.get_running_loop()
     out.ignore_write_errors = True
 
     def handle(number: signal.Signals) -> None:
-        if not received:
-            out.info("Stopping at the next safe point." + (" Press Ctrl+C again to stop waiting." if interrupt else ""))
-        received.append(number)
         out.prompts_cancelled = True
-        if interrupt is None or number is signal.SIGHUP:
-            request_stop()
-        else:
-            interrupt()
+        if number is not signal.SIGHUP:
+            store.interrupt()
+        elif not store.hang_up():
+            return
+        if not received:
+            out.info("Stopping at the next safe point. Press Ctrl+C again to stop waiting.")
+        received.append(number)
 
     for number in _SIGNALS:
         loop.add_signal_handler(number, handle, number)

@@ -302,18 +302,19 @@ def _without_links(document: Document, links: Collection[int]) -> Iterator[TextE
             if (match := RING_ADDRESS.fullmatch(line.key)) and int(match[1]) in links:
                 yield line.without()
     for section in document.sections("totem.interface"):
-        if _link_of(section) in links:
+        if link_of(section) in links:
             yield TextEdit(*section_span(section), "")
 
 
-def _link_of(interface: Section) -> int:
+def link_of(interface: Section) -> int:
+    """Return the number of the link or ring that an `interface` section describes."""
     number = interface.option("linknumber") or interface.option("ringnumber")
     return 0 if number is None else leading_integer(number.value)
 
 
 def add_members(document: Document, link: int, addresses: Sequence[str]) -> EditResult:
     """Add a `member` section for each address to the `interface` section of a link."""
-    section = next((section for section in document.sections("totem.interface") if _link_of(section) == link), None)
+    section = next((section for section in document.sections("totem.interface") if link_of(section) == link), None)
     if section is None or section.end is None:
         raise edit_error(f"Link {link} has no complete interface section", "Add that section first.")
     _reject_one_line_section(section)

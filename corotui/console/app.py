@@ -13,7 +13,7 @@ from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
-from corotui.console.terminal.app import ConsoleApp, print_line
+from corotui.console.terminal.app import HANGUP_EXIT_CODE, ConsoleApp, print_line
 from corotui.directory.directory import Directory
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
@@ -79,7 +79,7 @@ async def run_to_completion(app: ConsoleApp, *, mouse: bool) -> int:
     """Run the app until it exits, then wait for any work that is still running. Return the exit code."""
     code = await app.run_in_terminal(mouse=mouse)
     if app.session is not None:
-        await finish(app.session.workflow, app.session.background, report=code < 128)
+        await finish(app.session.workflow, app.session.background, code)
     if app.home is not None:
         await app.home.background.stop_watches()
         await app.home.background.join()
@@ -119,15 +119,17 @@ def print_event(event: Event) -> None:
             print_line(f"{event.node}: {event.text}" if event.node else event.text)
 
 
-async def finish(workflow: Workflow, background: BackgroundTasks, *, report: bool) -> None:
+async def finish(workflow: Workflow, background: BackgroundTasks, code: int) -> None:
     """Wait for running work, even if the terminal is lost. Ctrl+C and SIGTERM stop the work at its next safe point.
 
-    Progress is printed if `report` is true.
+    `code` is the exit code of the screen. Progress is printed unless a signal has closed it.
     """
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGHUP, lambda: None)
     loop.add_signal_handler(signal.SIGTERM, workflow.interrupt)
-    is_followed = background.running and report
+    if code == HANGUP_EXIT_CODE:
+        workflow.hang_up()
+    is_followed = background.running and code < 128
     if is_followed:
         activity = workflow.state.busy or "work on the nodes"
         print_line(f"corotui: Still running: {activity}. Press Ctrl+C to stop at the next safe point.")
@@ -138,5 +140,7 @@ async def finish(workflow: Workflow, background: BackgroundTasks, *, report: boo
         await background.join()
         unsubscribe()
         print_line(workflow.state.error or "corotui: The operation has finished.")
+    elif code == HANGUP_EXIT_CODE:
+        await background.join()
     await workflow.close()
     await background.join()

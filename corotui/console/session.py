@@ -205,6 +205,8 @@ class Session:
         is_due = True
         while True:
             if is_due:
+                if self.is_saved and await self.workflow.installations.follow() and not self.state.busy:
+                    self.background.start(self._discover, is_automatic=True)
                 await self.workflow.ring.follow()
             await asyncio.sleep(_POLL_OTHERS_INTERVAL)
             may_have_changed = bool(self.state.interrupted) or self.workflow.directory.is_locked
@@ -221,7 +223,8 @@ class Session:
             return
         if self.state.runs_corosync:
             self.watch_ring()  # start immediately, because a hung node can delay the facts for seconds
-        if self.state.facts and not self.state.busy:
+        # During an installation, the facts would show its masked services and its lock as problems.
+        if self.state.facts and not self.state.busy and not self.workflow.installations.is_running:
             self.background.start(self._discover, is_automatic=True)
 
     async def _show_first_state(self) -> None:
@@ -279,6 +282,8 @@ class Session:
         if (last.busy and not state.busy) or (last.interrupted and not state.interrupted):
             # The message may refer to the operation that just ended.
             self._view.show_message("")
+        if state.other_installation and not last.other_installation and state.is_setting_up:
+            self._app.call_later(self.workflow.go_to, Step.SOFTWARE)
         if state.step is not last.step:
             self._app.call_later(self._view.show_current_pane)
         self.request_frame()
@@ -426,6 +431,8 @@ class Session:
             return READONLY_REASON
         if self.state.busy:
             return f"Still running: {self.state.busy}. Wait for it to finish."
+        if changes and self.state.other_installation:
+            return "Another corotui process is installing packages. Wait for it to finish."
         return UNSAVED_REASON if changes and not self.is_saved else ""
 
     def refuse(self, reason: str, retry: Callable[[], object]) -> None:

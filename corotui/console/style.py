@@ -173,6 +173,11 @@ class StyleContext:
         return to_ascii(text) if self.ascii else text
 
 
+def _is_ascii_terminal(environ: Mapping[str, str]) -> bool:
+    """True for a serial terminal, and for the C locale, in which Python uses UTF-8 anyway (PEP 540)."""
+    return environ.get("TERM", "").startswith("vt") or environ.get("LC_ALL") in ("C", "POSIX")
+
+
 def terminal_style(*, ascii: bool = False) -> StyleContext:
     """Return the style for this terminal. Raises UsageError if the terminal cannot show the console."""
     kind = os.environ.get("TERM", "")
@@ -187,5 +192,5 @@ def terminal_style(*, ascii: bool = False) -> StyleContext:
         choose_palette(os.environ),
         keymap=read_keymap(keymap_file(os.environ)),
         # Linux console fonts, also used by remote management consoles, lack most of the other glyphs.
-        ascii=ascii or kind == "linux" or "utf" not in encoding.lower(),
+        ascii=ascii or kind == "linux" or "utf" not in encoding.lower() or _is_ascii_terminal(os.environ),
     )

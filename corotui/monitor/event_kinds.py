@@ -33,7 +33,7 @@ class EventKind(StrEnum):
     COROSYNC_PAUSED = "corosync-paused"
     CLOCK_CHANGED = "clock-changed"
     TOKEN_LATE = "token-late"  # noqa: S105 - totem's token, not a secret
-    TOKEN_LOST = "token-lost"  # noqa: S105
+    TOKEN_LOST = "token-lost"  # noqa: S105 - totem's token, not a secret
     CONFIG_RELOADED = "config-reloaded"
     QDEVICE_VOTE_LOST = "qdevice-vote-lost"
     QDEVICE_VOTE_RESTORED = "qdevice-vote-restored"

@@ -156,7 +156,8 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         reason = ErrorReason.OTHER if error else None
     else:
         reason, error = _explain_failure(report)
-    refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE)  # only a running daemon returns these
+    # Only a running daemon returns these. The tools of 1.4 also say "try again" without one, but `ask` then skips them.
+    refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE, ErrorReason.BUSY)
     # Node IDs in 1.4 are not meaningful to users, so its members are shown by address.
     named = {**{member: addresses.get(member, [str(member)])[0] for member in ids}, **known}
     version = _VERSION.search(text_of(report.sections, "version"))
@@ -166,7 +167,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         taken_at=report.taken_at,
         corosync_version=version[1] if version else "",
         running=responded or bool(hung_tools) or refuses,
-        hung=bool(hung_tools),
+        hung=bool(hung_tools) or reason is ErrorReason.BUSY,
         node_id=report.node_id,
         ring_id=quorum.ring_id,
         quorate=quorate,
@@ -338,8 +339,6 @@ def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
         reason = _REASONS.get(code)
         if reason is None:
             return ErrorReason.OTHER, f"corosync's tools failed with error {code}"
-        if reason is ErrorReason.BUSY and "objects" in report.sections:
-            reason = ErrorReason.NOT_RUNNING  # 1.4 returns "try again" if no daemon runs
         return reason, ERROR_TEXTS[reason]
     raw = next((section.text for section in outputs if section.text.strip()), "")
     if "initialize" in raw or "initialise" in raw:

@@ -113,6 +113,7 @@ class ShellConnector:
         """
         try:
             target = await resolve_target(node.host, node.ssh, self._config)
+            self._prompts.register_login(node.name, target.password_scope)
             if node.ssh.sudo and target.user != "root":
                 self._prompts.register_sudo(node.name, target.user)
             tunnel = await self._jump_connection(node.name, target.jumps) if target.jumps else None

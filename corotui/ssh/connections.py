@@ -14,7 +14,7 @@ from corotui.cluster.events import Connection, EventSink, NodeState, ignore_even
 from corotui.cluster.model import Cluster, Node
 from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, UsageError
 from corotui.ssh.fanout import SharedAttempts, Shells, on_each
-from corotui.ssh.local import LocalShell
+from corotui.ssh.local import LocalShell, is_local
 from corotui.ssh.preload import import_connect
 from corotui.ssh.prompts import CachedPrompts, Prompter
 from corotui.ssh.shell import CommandResult, LineSession, Shell
@@ -88,7 +88,7 @@ class Connections:
         while node := self._nodes.get(name):
             try:
                 async with self._attempts.turn(node):
-                    if node.local:
+                    if is_local(node):
                         return self._local_shell(node)
                     shell = self._remote_shells.get(node)
                     if shell is None or not shell.connected:
@@ -102,7 +102,7 @@ class Connections:
     def current_shell(self, name: str) -> Shell | CorotuiError:
         """Return the shell of a node without logging in, or the reason why it has none."""
         node = self._nodes[name]
-        if node.local:
+        if is_local(node):
             return self._local_shell(node)
         shell = self._remote_shells.get(node)
         if shell is not None and shell.connected:

@@ -143,6 +143,7 @@ class LoginClient(asyncssh.SSHClient):
 
     def auth_completed(self) -> None:
         self._up = True
+        self._prompts.login_accepted(self._node, self._target.password_scope, self._last_password)
         self._client_keys.close()
         self._last_password = None
 

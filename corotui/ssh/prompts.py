@@ -12,6 +12,9 @@ from corotui.classes import dataclass
 
 _KEY_WAIT = 1.0  # seconds for which a host key prompt waits for the keys of slower nodes
 
+Scope = tuple[str, ...]
+"""Where a login password is valid; see `SshTarget.password_scope`. The first item is the user."""
+
 
 class Secret:
     """A password or passphrase that is wiped from memory when it is no longer needed.
@@ -70,8 +73,8 @@ def overwrite(buffer: bytearray) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class SudoAnswer:
-    """A sudo password, and the nodes on which the operator allows it to be used."""
+class SharedPassword:
+    """A password, and the nodes on which the operator allows it to be used."""
 
     password: Secret
     nodes: tuple[str, ...]
@@ -115,12 +118,15 @@ class Prompter(Protocol):
     async def password(self, node: str, prompt: str) -> Secret | None:
         """Prompt for a login password or a keyboard-interactive response."""
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        """Prompt for a login password. The operator decides whether `others`, with the same user, also receive it."""
+
     async def passphrase(self, path: str) -> Secret | None:
         """Prompt for the passphrase of a private key."""
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
         """Prompt for the sudo password on `node`.
 
         `others` lists further nodes on which sudo may need the same user's password. The prompt shows their names, and
@@ -146,12 +152,15 @@ class NonInteractive:
     async def password(self, node: str, prompt: str) -> Secret | None:
         return None
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        return None
+
     async def passphrase(self, path: str) -> Secret | None:
         return None
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
         return None
 
     async def confirm(self, question: str, explanation: str) -> bool:
@@ -175,6 +184,8 @@ class CachedPrompts:
         self._arrival = asyncio.Event()
         self._trial_lock = asyncio.Lock()
         self._logins: dict[object, Secret] = {}  # passphrases by path, passwords by scope
+        self._login_scopes: dict[str, Scope] = {}  # by node; never that of a jump host
+        self._logins_accepted: set[Scope] = set()
         self._sudo_users: dict[str, str] = {}  # by node
         self._sudo: dict[tuple[str, str], Secret] = {}  # by node and user
         self._sudo_accepted: set[tuple[str, str]] = set()
@@ -186,12 +197,23 @@ class CachedPrompts:
     def close(self) -> None:
         """Wipe all cached answers. Later requests prompt the operator again."""
         self._logins.clear()
+        self._logins_accepted.clear()
         self._sudo.clear()
         self._sudo_accepted.clear()
         for answer in list(self._answers):
             answer.wipe()
 
-    def password_refused(self, scope: tuple[str, ...], password: Secret) -> None:
+    def register_login(self, node: str, scope: Scope) -> None:
+        """Record how corotui logs in to a node, so that one prompt can cover the nodes that have the same user."""
+        self._login_scopes[node] = scope
+
+    def login_accepted(self, node: str, scope: Scope, password: Secret | None) -> None:
+        """Record a login, with its password if it had one. sudo on that node first gets the same password."""
+        self._logins_accepted.add(scope)
+        if password is not None and self._login_scopes.get(node) == scope:
+            self._sudo.setdefault((node, scope[0]), password)
+
+    def password_refused(self, scope: Scope, password: Secret) -> None:
         """Record that a login password was rejected, so that the next login does not try it."""
         if self._logins.get(scope) is password:
             del self._logins[scope]
@@ -255,16 +277,37 @@ class CachedPrompts:
         """Return a key file's passphrase, or None if the operator declines. `wrong` is the last rejected answer."""
         return await self._answer(path, wrong, lambda: self._prompter.passphrase(path))
 
-    async def password(
-        self, node: str, scope: tuple[str, ...], prompt: str, *, wrong: Secret | None = None
-    ) -> Secret | None:
+    async def password(self, node: str, scope: Scope, prompt: str, *, wrong: Secret | None = None) -> Secret | None:
         """Return a login password, or None if the operator declines.
 
         The answer is cached for `scope` (see `SshTarget.password_scope`). `wrong` is the last rejected answer.
         """
         if wrong is not None:
             prompt = f"Wrong password. {prompt}"
-        return await self._answer(scope, wrong, lambda: self._prompter.password(node, prompt))
+        return await self._answer(scope, wrong, lambda: self._prompt_for_login(node, scope, prompt, wrong))
+
+    async def _prompt_for_login(self, node: str, scope: Scope, prompt: str, wrong: Secret | None) -> Secret | None:
+        others = self._nodes_without_login(node, scope, wrong)
+        if not others:
+            return await self._prompter.password(node, prompt)
+        answer = await self._prompter.shared_password(node, prompt, others)
+        if answer is None:
+            return None
+        for name in self._nodes_without_login(node, scope, wrong):  # a node may have logged in during the prompt
+            if name in others and name in answer.nodes:
+                self._logins[self._login_scopes[name]] = answer.password
+        return answer.password
+
+    def _nodes_without_login(self, node: str, scope: Scope, wrong: Secret | None) -> list[str]:
+        """Return the other nodes that have the same user, and that may still need a password."""
+        if self._login_scopes.get(node) != scope:
+            return []
+        names = []
+        for name, other in self._login_scopes.items():
+            is_open = other not in self._logins_accepted and self._logins.get(other) in (None, wrong)
+            if other != scope and other[0] == scope[0] and is_open:
+                names.append(name)
+        return sorted(names)
 
     async def code(self, node: str, question: str) -> Secret | None:
         """Prompt for a keyboard-interactive response other than the password. Return None if the operator declines.
@@ -309,6 +352,7 @@ class CachedPrompts:
     def forget_sudo(self, node: str) -> None:
         """Forget the sudo user and passwords of a node, because its name may now refer to another machine."""
         self._sudo_users.pop(node, None)
+        self._login_scopes.pop(node, None)
         self._sudo = {key: password for key, password in self._sudo.items() if key[0] != node}
         self._sudo_accepted = {key for key in self._sudo_accepted if key[0] != node}
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Coroutine, Iterator, Mapping
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeVar
@@ -16,6 +16,7 @@ from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkErro
 from corotui.setup.source.archives import UnverifiedArchive, fetch_unverified
 from corotui.setup.source.build_plan import BuildPlan, BuildResult
 from corotui.setup.source.installation import INSTALL, TOOLS
+from corotui.setup.source.package_lock import wait_for_package_locks
 from corotui.setup.source.package_store import package_store_of
 from corotui.setup.source.pipeline import (
     ARCHIVES,
@@ -37,6 +38,7 @@ from corotui.setup.source.releases import (
 )
 from corotui.ssh.fanout import Shells, cancel_on_stop
 from corotui.stack.facts.model import NodeFacts
+from corotui.workflow.installation_record import Installations
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
@@ -54,6 +56,7 @@ class Builds(Operations):
     directory: Directory
     shells: NodeShells
     nodes: Nodes
+    installations: Installations
 
     async def plan(self, options: BuildOptions) -> BuildPlan:
         """Return a plan that lists the packages to build and the nodes to build them on. Changes nothing."""
@@ -69,14 +72,16 @@ class Builds(Operations):
         async with self.store.busy("building corosync"):
             shells, facts = await self._all_nodes()
             with self.directory.lock("build", self.store.report):
-                work = build_all(shells.ok, facts, self.directory, self.store.report, options)
-                return await self._run_until_stop("Building", work)
+                async with self.installations.recorded():
+                    work = build_all(shells.ok, facts, self.directory, self.store.report, options)
+                    return await self._run_until_stop("Building", work)
 
     async def install(self, options: BuildOptions) -> None:
         """Build any missing packages and install them on all nodes."""
         async with self.store.busy("installing corosync"):
             shells, facts = await self._all_nodes()
-            async with self.shells.locked("install"):
+            async with self.shells.locked("install"), self.installations.recorded():
+                await self.wait_for_package_locks(list(facts))
                 work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
                 await self._run_until_stop("Building and installing", work)
                 await self.nodes.refresh_facts()
@@ -113,6 +118,12 @@ class Builds(Operations):
                 )
                 await cancel_on_stop(work, self.store.stop_request, stopped=stopped)
                 await self.nodes.refresh_facts()
+
+    async def wait_for_package_locks(self, names: Sequence[str]) -> None:
+        """Wait while another program changes the packages of these nodes. Raises WorkError if the wait is stopped."""
+        shells = await self.shells.open(names)
+        with self.store.progress(ProgressKind.INSTALL, "Installing"):
+            await wait_for_package_locks(shells, self.state.facts, self.store.report, self.store.stop_request)
 
     def _pending(self) -> tuple[dict[str, NodeFacts], BuildOptions]:
         """Return the facts of the nodes that need the build, and its options."""

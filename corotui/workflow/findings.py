@@ -34,6 +34,7 @@ from corotui.setup.prerequisites.table import PREREQUISITE_CODES
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
+from corotui.workflow.link_firewalls import network_test_findings
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf, old_release_findings
 from corotui.workflow.probe_paths import current_probe, paths_to_probe
 from corotui.workflow.state import StateChanges, Step, WorkflowState
@@ -57,11 +58,13 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
     is_complete = all(node.facts is not None for node in state.nodes)
     # A node without facts seems to have no address, which would make every link unusable.
     unusable = (chosen_link_findings(links, chosen) or old_release_findings(state)) if is_complete else ()
+    release = release_for(facts, install)
+    transport = effective_transport(parse(conf or b"").cmap(release), release)
     findings = collect_findings(
         facts,
         install,
         conf,
-        (*(probe.findings if probe is not None else ()), *unusable),
+        (*network_test_findings(facts, paths, transport, probe), *unusable),
         latency_ms=probe.latency_ms if probe is not None else None,
         is_complete=is_complete,
         proposed_ports=tuple(path.port for path in paths),
@@ -98,9 +101,9 @@ def collect_findings(
 ) -> dict[Step, tuple[Finding, ...]]:
     """Return all findings, grouped by step. Within each step, the most severe findings come first.
 
-    `probe_findings` come from the last UDP probe and from the chosen links. `latency_ms` is the longest round-trip time
-    in that probe. `is_complete` is True if `facts` covers every node of the cluster. `proposed_ports` are checked
-    if there is no corosync.conf yet.
+    `probe_findings` come from the firewalls, the last UDP probe and the chosen links. `latency_ms` is the longest
+    round-trip time in that probe. `is_complete` is True if `facts` covers every node of the cluster. `proposed_ports`
+    are checked if there is no corosync.conf yet.
     """
     document = parse(conf or b"")
     release = release_for(facts, install)
@@ -112,9 +115,8 @@ def collect_findings(
         names_and_links += tuple(own_entry_findings(facts, listed))
     shared = shared_interface_findings(facts, link_addresses(document, facts))
     ports = ring_ports(summarize(conf, release)) if conf is not None else proposed_ports
-    transport = effective_transport(document.cmap(release), release)
     by_step: dict[Step, tuple[Finding, ...]] = {Step.NODES: (), Step.PREREQUISITES: (), Step.SOFTWARE: ()}
-    for finding in prerequisites.findings(facts, install, ports or (BASE_PORT,), transport):
+    for finding in prerequisites.findings(facts, install, ports or (BASE_PORT,)):
         by_step[_step_of(finding)] += (finding,)
     return {
         **by_step,

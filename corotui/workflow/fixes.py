@@ -23,7 +23,7 @@ from corotui.changes.fix.impact import (
 from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import run_remedies
 from corotui.classes import dataclass
-from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse
@@ -56,6 +56,7 @@ from corotui.errors import (
 from corotui.monitor.history.store import replication_history
 from corotui.setup.prerequisites.build_node import SIGNED_ONLY
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE
+from corotui.setup.source.package_managers import detached
 from corotui.setup.source.pipeline import refusal_of
 from corotui.setup.source.releases import chosen_version
 from corotui.ssh.fanout import on_nodes
@@ -102,6 +103,11 @@ def _shows_failure(error: CorotuiError) -> bool:
     """The guard refuses a step because of the state at one moment, so the next attempt may pass."""
     is_from_guard = isinstance(error, RefusedError) and CHECK_FAILED in error.codes
     return not is_from_guard and not isinstance(error, _NOT_TRIED)
+
+
+def _detached(remedy: Remedy) -> Remedy:
+    """Return an installation that the node completes even if corotui is killed."""
+    return replace(remedy, commands=(detached(" && ".join(f"{{ {line}; }}" for line in remedy.commands)),))
 
 
 @dataclass
@@ -253,8 +259,11 @@ class Fixes(Operations):
         if is_preparation:
             fixed = ()
         began = time.time()
+        is_harmless = not plan.parts and all(remedy.risk is Risk.NONE for remedy in plan.remedies)
+        is_first_setup = plan.kind is FixKind.SETUP and self.state.is_setting_up
         try:
-            outcome = await self._execute(approved, refresh=refresh)
+            with self.store.outlasting_terminal(when=is_first_setup or is_harmless):
+                outcome = await self._execute(approved, refresh=refresh)
         except (CorotuiError, ExceptionGroup) as failure:
             errors = [error for error in known_errors(failure) if _shows_failure(error)]
             if fixed and errors:
@@ -275,7 +284,8 @@ class Fixes(Operations):
                     return await self._start_daemons(approved.part(plan.start), refresh=refresh)
                 return await self.rollout.execute(approved.part(plan.parts[0]), refresh=refresh)
             if approved.prompted or plan.remedies or plan.installs:
-                await self._prepare_nodes(approved)
+                with self.store.outlasting_terminal(when=bool(plan.installs)):
+                    await self._prepare_nodes(approved)
             if self.store.stop_requested():
                 return _STOPPED
             outcome = _COMPLETED
@@ -330,8 +340,9 @@ class Fixes(Operations):
                 if plan.kind is FixKind.SETUP and not self.store.stop_requested():
                     await self._raise_remaining_errors(approved)
                 if plan.installs and not self.store.stop_requested():
-                    with self.builds.failure_recorded():
-                        await self._install(recorder.lock)
+                    async with self.builds.installations.recorded():
+                        with self.builds.failure_recorded():
+                            await self._install(recorder.lock)
         except* CorotuiError as group:
             errors = known_errors(group)
         if plan.kind is not FixKind.SETUP:
@@ -435,10 +446,11 @@ class Fixes(Operations):
     async def _install(self, lock: ClusterLock) -> None:
         state = self.state
         lock.show_step("install")
+        await self.builds.wait_for_package_locks(sorted(set().union(*state.packages_to_install.values())))
         if state.nodes_to_install and state.cluster.install.method is InstallMethod.SOURCE:
             await self.builds.install_pending()
         await self.nodes.check_packages()  # a fix or the build may have outdated the list of repositories to enable
-        remedies = runnable_remedies(self.state.packages_missing)
+        remedies = [_detached(remedy) for remedy in runnable_remedies(self.state.packages_missing)]
         await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
         missing_packages = self.state.packages_to_install.items()
         if still_missing := [

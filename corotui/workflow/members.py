@@ -25,9 +25,9 @@ from corotui.classes import dataclass
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.events import Note
-from corotui.cluster.model import Node, Ssh
+from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.conf.document import ConfNode, Document, conf_nodes, parse
+from corotui.conf.document import ConfNode, Document, conf_nodes, member_addresses, parse
 from corotui.conf.edit import (
     EditResult,
     add_listed_node,
@@ -35,6 +35,7 @@ from corotui.conf.edit import (
     remove_listed_node,
     rename_listed_node,
 )
+from corotui.conf.member_sections import add_member, remove_member
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.monitor.outside_changes import CHANGED_ON_NODES
@@ -98,7 +99,15 @@ class Members(Operations):
         title = f"{edit.title}{',' if edit.removed else ''} {name}"
         removed = (*edit.removed, *self._removed(node, listed, dead=dead))
         edit = replace(edit, title=title, cluster_toml=toml, removed=removed, notes=())
-        self._propose(edit, None if listed is None else remove_listed_node(document, listed))
+        if any(member_addresses(document)):
+            self._propose(edit, remove_member(document, self._own_addresses(node)))
+        else:
+            self._propose(edit, None if listed is None else remove_listed_node(document, listed))
+
+    def _own_addresses(self, node: Node) -> set[str]:
+        """Return the addresses by which a file of corosync 1.x may list a node."""
+        facts = self.state.facts.get(node.name)
+        return {node.host, *(str(address.ip) for _, address in (facts.addresses() if facts else ()))}
 
     def _removed(self, node: Node, listed: ConfNode | None, *, dead: bool) -> Iterator[MemberRecord]:
         """Yield the member record for a node that is being removed, unless the node never belonged to the cluster.
@@ -168,8 +177,8 @@ class Members(Operations):
         given = format_list([entry.node.name for entry in entries], most=4)
         async with self.store.busy(f"reading the addresses of {given}"):
             self.nodes.shells.forget_failures()  # the operator may now accept a host key, or know the password
-            defaults = self.directory.read_cluster().ssh
-            nodes = [with_ssh_defaults(entry.node, defaults) for entry in entries]
+            nodes = [with_login_of_members(entry.node, self.directory.read_cluster()) for entry in entries]
+            old_addresses = self._own_addresses(old) if old else set()
             try:
                 edit = await self._connect_new_nodes(nodes, old, dead=dead)
                 unnamed = [node for node, entry in zip(nodes, entries, strict=True) if not entry.is_named]
@@ -181,10 +190,16 @@ class Members(Operations):
                     self._report_names(names)
                 document = parse(edit.conf or b"")
                 listed = listed_node(document, old) if old else None
+                has_member_sections = any(member_addresses(document))
+                if old is not None and has_member_sections:
+                    document = remove_member(document, old_addresses).document
                 for node, entry in zip(nodes, entries, strict=True):
                     nodeid = free_nodeid(document, node, MemberRegistry(self.directory).records())
                     addresses = entry.addresses or self._link_addresses(node.name)
-                    result = add_listed_node(document, node.name, nodeid, addresses, listed)
+                    if has_member_sections:
+                        result = add_member(document, addresses)
+                    else:
+                        result = add_listed_node(document, node.name, nodeid, addresses, listed)
                     document = result.document
                 self._propose(edit, result)
             except BaseException:
@@ -399,6 +414,16 @@ def with_ssh_defaults(node: Node, defaults: Ssh) -> Node:
     """Return a new node with its unset SSH options taken from [ssh] in cluster.toml."""
     ssh = replace(defaults, **{key: value for key, value in asdict(node.ssh).items() if value})
     return replace(node, ssh=replace(ssh, sudo=ssh.sudo and ssh.user != "root"))
+
+
+def with_login_of_members(node: Node, cluster: Cluster) -> Node:
+    """Like `with_ssh_defaults`. A node without a user gets the one that all members have, with their sudo and key."""
+    new = with_ssh_defaults(node, cluster.ssh)
+    logins = {(other.ssh.user, other.ssh.sudo, other.ssh.key) for other in cluster.nodes if not other.local}
+    if new.ssh.user or new.local or len(logins) != 1:
+        return new
+    user, sudo, key = logins.pop()
+    return with_ssh_defaults(new, Ssh(user=user, sudo=sudo, key=key)) if user else new
 
 
 def listed_node(document: Document, node: Node) -> ConfNode | None:

@@ -79,6 +79,9 @@ def main_action(state: WorkflowState) -> NextAction:
         return NextAction(
             state.busy, NextActionKind.NONE, reason=f"Wait for the current operation to finish ({state.busy})."
         )
+    if other := state.other_installation:
+        reason = f"Wait for the installation that {other.operator} has begun."
+        return NextAction(other.title, NextActionKind.NONE, reason=reason)
     return _ACTION_BY_STEP[state.step](state)
 
 
@@ -307,3 +310,4 @@ async def _name_nodes(workflow: Workflow) -> None:
         async with workflow.busy("naming the nodes"):
             await workflow.members.propose_host_names()
             workflow.members.save_host_names()
+            await workflow.nodes.check_packages()  # the facts under the new names lack these checks

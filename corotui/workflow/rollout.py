@@ -224,6 +224,11 @@ class Rollout(Operations):
         If `refresh` is True, the facts and the plan are refreshed afterwards, which is unnecessary if the program is
         about to exit. `stop`, if given, is used instead of the operation's own stop request.
         """
+        is_first = isinstance(approved.plan.request, ConfRequest) and self.state.is_setting_up
+        with self.store.outlasting_terminal(when=is_first and bool(self.state.facts)):
+            return await self._execute(approved, refresh=refresh, stop=stop)
+
+    async def _execute(self, approved: Approved[Plan], *, refresh: bool, stop: StopRequest | None) -> Outcome:
         plan = approved.plan
         async with self.store.busy("rolling out"):
             stop = stop or self.store.stop_request

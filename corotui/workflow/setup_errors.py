@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, Finding, Severity
+from corotui.cluster.finding import COROSYNC_MISSING, HOST_FIREWALL, RUNNING_CLUSTER, Finding, Severity
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE, describe_enabling
 from corotui.workflow.state import Step, WorkflowState
@@ -37,10 +37,11 @@ def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
 
 
 def _probe_errors(state: WorkflowState) -> tuple[Finding, ...]:
-    """Return what blocks the Network step according to the probe. A rollout's plan has the step's other errors."""
+    """Return what blocks the Network step according to the probe and the firewalls. A rollout's plan has the rest."""
     probed = () if state.probe is None else state.probe.findings
     blockers = step_status(state, Step.NETWORK).blockers
-    return tuple(finding for finding in blockers if finding in probed and finding.code not in _PLANNED_CODES)
+    tested = [finding for finding in blockers if finding in probed or finding.code == HOST_FIREWALL]
+    return tuple(finding for finding in tested if finding.code not in _PLANNED_CODES)
 
 
 def fixable_errors(state: WorkflowState) -> tuple[Finding, ...]:

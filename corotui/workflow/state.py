@@ -534,6 +534,14 @@ class WorkflowState:
         """The current progress table if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
+    @property
+    def other_installation(self) -> Progress | None:
+        """The progress of an installation or a build that another process is running; otherwise None."""
+        progress = self.progress
+        if progress is None or progress.kind is not ProgressKind.INSTALL or progress.in_this_process:
+            return None
+        return progress if progress.running else None
+
     def progress_of(self, screen: str) -> Progress | None:
         """Return the progress table of a change if this screen shows it; otherwise None."""
         progress = self.rollout_progress

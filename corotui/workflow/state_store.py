@@ -46,6 +46,8 @@ class StateStore:
         self._early_events: list[Event] = []  # events from before the first state, for the first subscriber
         self._idle = asyncio.Event()
         self._idle.set()
+        self._is_hung_up = False
+        self._outlasts_terminal = False
         self._preparation: asyncio.Task[None] | None = None  # the next operation waits for this task
 
     @property
@@ -123,7 +125,7 @@ class StateStore:
         """
         try:
             call_listener()
-        except Exception as error:
+        except Exception as error:  # a listener can fail in any way
             if not self.state.busy:
                 raise
             self._subscribers.remove(subscriber)
@@ -162,6 +164,8 @@ class StateStore:
                 )
             self.stop_request = StopRequest()
             self._idle.clear()
+            if self._is_hung_up:
+                self.hang_up()
         self.update(busy=text, busy_since=time.time(), error=self.state.error if nested else "")
         token = _current.set(self)
         try:
@@ -194,7 +198,7 @@ class StateStore:
         error = ""
         try:
             yield
-        except Exception as failure:
+        except Exception as failure:  # only shown here, and raised again
             error = str(failure)
             raise
         finally:
@@ -212,6 +216,25 @@ class StateStore:
     def interrupt(self) -> None:
         """Like `stop`, but also end a long wait of the running operation."""
         self.stop_request.interrupt()
+
+    def hang_up(self) -> bool:
+        """Note that the terminal is lost. Return True if that stops the running operation at its next safe point."""
+        self._is_hung_up = True
+        if not self._outlasts_terminal:
+            self.stop()
+        return not self._outlasts_terminal
+
+    @contextmanager
+    def outlasting_terminal(self, *, when: bool = True) -> Iterator[None]:
+        """Let the work of the block run to its end without a terminal. It must take no running node down."""
+        outer = self._outlasts_terminal
+        self._outlasts_terminal = outer or when
+        try:
+            yield
+        finally:
+            self._outlasts_terminal = outer
+            if self._is_hung_up:
+                self.hang_up()
 
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
         """Run `prepare` in the background, unless a preparation task is already running.

@@ -125,6 +125,8 @@ def _prerequisites(state: WorkflowState) -> _Result:
 
 
 def _software(state: WorkflowState) -> _Result:
+    if state.other_installation:
+        return _Result(StepState.BUSY, "installing")
     if _lacks_facts(state):
         return _Result(StepState.TODO)
     if errors := [finding for finding in state.errors_of(Step.SOFTWARE) if finding.code != COROSYNC_MISSING]:
@@ -149,7 +151,7 @@ def _network(state: WorkflowState) -> _Result:
     if probe is not None:
         errors = [*probe.blockers, *(finding for finding in errors if finding not in probe.findings)]
     if errors:
-        return _blocked(errors)
+        return _blocked(_causes_of(errors, state.findings_of(Step.NETWORK)))
     links = state.selected_links
     if not links and state.conf is None:
         if state.links and not any(link.usable for link in state.links):
@@ -164,6 +166,13 @@ def _network(state: WorkflowState) -> _Result:
     if probe is not None:
         return _Result(StepState.NEEDS_ATTENTION, "not tested", is_tolerated=True)
     return _Result(StepState.TODO, "not tested", is_tolerated=not needs_probe(state))
+
+
+def _causes_of(errors: Sequence[Finding], findings: Sequence[Finding]) -> list[Finding]:
+    """Return the errors, with each effect replaced by its cause."""
+    by_key = {finding.key: finding for finding in findings}
+    causes = {finding: by_key[finding.cause] for finding in findings if finding.cause is not None}
+    return list(dict.fromkeys(causes.get(error, error) for error in errors))
 
 
 def _configuration(state: WorkflowState) -> _Result:

@@ -8,7 +8,7 @@ from pathlib import Path
 from corotui.cluster.model import Cluster, Node
 from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import AuthenticationError, CorotuiError
-from corotui.ssh.prompts import Prompter, Secret, SudoAnswer, UnknownKey
+from corotui.ssh.prompts import Prompter, Secret, SharedPassword, UnknownKey
 from corotui.ssh.reachability import default_target, has_identity, is_own_login
 from corotui.workflow.discovery import DiscoveredCluster, discover
 from corotui.workflow.new_directory import new_directory_path, write_directory
@@ -50,12 +50,18 @@ class PeerPrompter:
         self.has_prompted_for_password = True
         return await self.prompter.password(node, prompt)
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        if not self.prompts_for_passwords:
+            return None
+        self.has_prompted_for_password = True
+        return await self.prompter.shared_password(node, prompt, others)
+
     async def passphrase(self, path: str) -> Secret | None:
         return await self.prompter.passphrase(path)
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
         return await self.prompter.sudo_password(node, user, others, is_retry=is_retry)
 
 

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from corotui.workflow.fence_devices import FenceDevices
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.incidents import Incidents
+    from corotui.workflow.installation_record import Installations
     from corotui.workflow.members import Members
     from corotui.workflow.node_shells import NodeShells
     from corotui.workflow.nodes import Nodes
@@ -136,11 +137,18 @@ class Workflow(StateStore):
         return Pull(self, self.directory, self.shells, self.local, self.nodes, self.edit)
 
     @cached_property
+    def installations(self) -> Installations:
+        """Records an installation, and shows that of another process."""
+        from corotui.workflow.installation_record import Installations
+
+        return Installations(self, self.directory)
+
+    @cached_property
     def builds(self) -> Builds:
         """Builds corosync from release archives."""
         from corotui.workflow.builds import Builds
 
-        return Builds(self, self.directory, self.shells, self.nodes)
+        return Builds(self, self.directory, self.shells, self.nodes, self.installations)
 
     @cached_property
     def members(self) -> Members:

@@ -89,7 +89,7 @@ def run_or_report(case: Case, software: Software) -> RunResult:
     """Run a case. An error in its preparation fails only this run."""
     try:
         return run_case(case, software)
-    except Exception:
+    except Exception:  # the result has the traceback
         return RunResult(str(case), "preparation", traceback.format_exc().splitlines())
 
 

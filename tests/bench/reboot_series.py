@@ -52,7 +52,7 @@ _BREAK_REPLICATION = f"sed -i 's/ user=postgres/ port=1 user=postgres/' {_SETTIN
 _REPAIR_REPLICATION = (
     f"sed -i 's/ port=1 / /' {_SETTINGS}; kill -HUP $(head -n 1 /var/lib/postgresql/data/postmaster.pid)"
 )
-_DROP_SSH = "add table inet {0}; add chain inet {0} out {{ type filter hook output priority 0; }}; add rule inet {0} out ip daddr {{ {1} }} tcp dport 22 drop"  # noqa: E501
+_DROP_SSH = "add table inet {0}; add chain inet {0} out {{ type filter hook output priority 0; }}; add rule inet {0} out ip daddr {{ {1} }} tcp dport 22 drop"  # noqa: E501 - one command
 _IS_IDLE = "crmadmin --status $(crmadmin --dc_lookup --quiet 2>&1) 2>&1 | grep S_IDLE"
 _POLL = 0.2
 
@@ -221,7 +221,7 @@ def plain_script(database: Database) -> float:
         )
         inside(cluster, node, "systemctl stop pacemaker; systemctl stop corosync")
         output_of(cluster, node, "systemctl reboot")
-        has_booted = f"! grep -q {boot} /proc/sys/kernel/random/boot_id && systemctl is-system-running | grep -E 'running|degraded'"  # noqa: E501
+        has_booted = f"! grep -q {boot} /proc/sys/kernel/random/boot_id && systemctl is-system-running | grep -E 'running|degraded'"  # noqa: E501 - one command
         wait_until(partial(output_of, cluster, node, has_booted), "the boot", limit=1200, pause=_POLL)
         inside(cluster, node, "systemctl start corosync pacemaker")
         inside(cluster, other, f"crm_standby --node {node} --delete")

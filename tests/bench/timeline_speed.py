@@ -36,7 +36,7 @@ async def measure(path: Path, nodes: int) -> dict[str, float]:
         await ui.press("c")
         # `ui.until` never sleeps, so it would keep the interpreter's lock from the thread that reads the history.
         async with asyncio.timeout(60):
-            while "the last week" not in ui.text or " ··········" in ui.text:  # noqa: ASYNC110
+            while "the last week" not in ui.text or " ··········" in ui.text:  # noqa: ASYNC110 - the screen has no event
                 await asyncio.sleep(0.05)
         shown = time.monotonic()
     return {

@@ -87,7 +87,7 @@ async def test_report_is_written_but_another_file_is_not_replaced(tmp_path: Path
     async with console(with_incidents()) as ui:
         await ui.press("i", "E", "end", "ctrl+u", *"a.md", "enter", "escape", "E", "enter")
     assert (tmp_path / "a.md").read_text() == "mine"
-    (page,) = tmp_path.glob("incident-*.html")  # noqa: ASYNC240
+    (page,) = tmp_path.glob("incident-*.html")  # noqa: ASYNC240 - a test may block
     assert "target is busy" in page.read_text()
 
 

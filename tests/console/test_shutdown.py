@@ -29,7 +29,7 @@ async def test_background_task_survives_sighup_and_stops_on_sigterm(tmp_path: Pa
 
     background.start(work)
     async with asyncio.timeout(60):
-        await finish(workflow, background, report=True)
+        await finish(workflow, background, 0)
     assert seen == [False, True]
 
 
@@ -42,7 +42,7 @@ async def test_work_that_ends_during_the_shutdown_starts_no_monitoring(tmp_path:
         background.start_watch("ring", asyncio.Event().wait)
 
     background.start(connect)
-    await finish(FakeWorkflow(console_states.rolling()), background, report=False)
+    await finish(FakeWorkflow(console_states.rolling()), background, 143)
     assert asyncio.all_tasks() == before
 
 
@@ -70,7 +70,7 @@ async def test_signal_during_shutdown_of_monitoring_stops_the_running_operation(
         background.start_watch("ring", watch)
         await watched.wait()
         async with asyncio.timeout(60):
-            await finish(workflow, background, report=True)
+            await finish(workflow, background, 0)
     finally:
         signal.signal(number, before)
     assert (("interrupt",) in workflow.calls, unhandled) == (True, [])

@@ -22,7 +22,7 @@ RING = console_states.ring().ring
 
 async def until(condition: Callable[[], object]) -> None:
     async with asyncio.timeout(8):  # less than the interval of a quiet cluster
-        while not condition():  # noqa: ASYNC110
+        while not condition():  # noqa: ASYNC110 - the condition has no event
             await asyncio.sleep(0.01)
 
 

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from corotui.cluster.commands import command
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.ssh.commands import CommandRun, CommandShell, Process, display_text, kill_command, split_lines, wrap
-from corotui.ssh.prompts import CachedPrompts, NonInteractive, Secret, SudoAnswer
+from corotui.ssh.prompts import CachedPrompts, NonInteractive, Secret, SharedPassword
 from tests.support.ssh.scripted_operator import Operator, text
 
 
@@ -127,7 +127,7 @@ async def test_password_prompt_pauses_the_start_timeout(monkeypatch: pytest.Monk
     class Slow(Operator):
         async def sudo_password(
             self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-        ) -> SudoAnswer | None:
+        ) -> SharedPassword | None:
             await asyncio.sleep(0.4)
             return await super().sudo_password(node, user, others)
 
@@ -165,7 +165,7 @@ async def test_rejected_sudo_password_is_not_reused() -> None:
     class Remembered(Operator):
         async def sudo_password(
             self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-        ) -> SudoAnswer | None:
+        ) -> SharedPassword | None:
             answer = await super().sudo_password(node, user, others)
             assert answer is not None
             given_answers.append(weakref.ref(answer.password))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -135,3 +136,26 @@ async def test_declined_password_prompt_is_not_repeated_by_next_authentication_m
             await connect(connector, node)
     assert [question[0] for question in operator.asked] == ["host key", "password"]
     assert received == []
+
+
+@pytest.mark.parametrize(("shares", "prompts"), [(True, 1), (False, 2)])
+async def test_login_password_reaches_other_nodes_only_if_approved(tmp_path: Path, shares: bool, prompts: int) -> None:
+    operator = Operator(host_keys=True, passwords=["right", "right"], shares_login=shares)
+    cached = CachedPrompts(operator)
+    connector = ShellConnector(tmp_path / "known_hosts", "none", cached)
+    async with served(Account, []) as first, served(Account, []) as second:
+        nodes = (first, Node("b", second.host, second.ssh))
+        await asyncio.gather(*(connect(connector, node) for node in nodes))
+    assert [question[0] for question in operator.asked].count("password") == prompts
+    assert (await cached.sudo_password("b", "eva", wrong=None, may_prompt=False)).text() == "right"
+
+
+async def test_password_of_a_jump_host_or_of_another_user_is_not_shared() -> None:
+    operator = Operator(passwords=["bastion", "eva's", "root's"], shares_login=True)
+    cached = CachedPrompts(operator)
+    scopes = {"a": ("eva", "a"), "b": ("root", "b")}
+    for node, scope in scopes.items():
+        cached.register_login(node, scope)
+    cached.login_accepted("a", ("eva", "jump"), await cached.password("a", ("eva", "jump"), ""))
+    assert await cached.sudo_password("a", "eva", wrong=None, may_prompt=False) is None
+    assert [(await cached.password(node, scope, "")).text() for node, scope in scopes.items()] == ["eva's", "root's"]

@@ -18,7 +18,7 @@ from corotui.errors import NodeUnreachableError
 from corotui.ssh.connect import ShellConnector
 from corotui.ssh.login import LoginClient
 from corotui.ssh.openssh import HostKeys, SshTarget
-from corotui.ssh.prompts import CachedPrompts, Secret, SudoAnswer
+from corotui.ssh.prompts import CachedPrompts, Secret, SharedPassword
 from tests.support.ssh.scripted_operator import Operator, text
 from tests.support.ssh.sshd import free_port
 
@@ -160,11 +160,11 @@ def test_node_receives_only_passwords_that_were_allowed_for_it(
 
         async def sudo_password(
             self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-        ) -> SudoAnswer:
+        ) -> SharedPassword:
             assert {users[int(name)] for name in (node, *others)} == {user}
             password = Secret.from_text(f"p{len(self.agreed)}")
             self.agreed[password.text()] = nodes = (node, *others) if self.shares else (node,)
-            return SudoAnswer(password, nodes)
+            return SharedPassword(password, nodes)
 
     async def run() -> None:
         operator = Careful()

@@ -18,6 +18,6 @@ def assert_never_raises(
             list(result)
     except allowed:
         return
-    except Exception as error:
+    except Exception as error:  # any other error fails the test, with its arguments
         name = getattr(function, "__qualname__", repr(function))
         raise AssertionError(f"{name} raised {error!r} for {arguments!r}") from error

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.model import Cluster, Node
+from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.cluster.node_list import parse_node_list
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.stack.facts.model import NodeFacts
+from corotui.workflow.members import with_login_of_members
 from corotui.workflow.new_nodes import host_names
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import Step
@@ -85,3 +86,12 @@ def test_unsuitable_host_name_is_not_used(hostnames: tuple[str, str]) -> None:
 def test_host_selects_a_node_only_if_it_is_unique_and_no_name() -> None:
     cluster = Cluster("db", (Node("a", "b"), Node("b", "h"), Node("c", "shared"), Node("d", "shared")))
     assert [cluster.name_of(word) for word in ("b", "h", "shared")] == ["b", "b", "shared"]
+
+
+def test_new_node_gets_the_login_that_all_members_have():
+    login = Ssh(user="ec2-user", sudo=True)
+    cluster = Cluster("db", (Node("a", "10.0.0.1", login), Node("b", "10.0.0.2", login)))
+    assert with_login_of_members(Node("c", "10.0.0.3"), cluster).ssh == login
+    assert with_login_of_members(Node("c", "10.0.0.3", Ssh(user="root")), cluster).ssh == Ssh(user="root")
+    mixed = Cluster("db", (*cluster.nodes, Node("d", "10.0.0.4", Ssh(user="admin"))))
+    assert with_login_of_members(Node("c", "10.0.0.3"), mixed).ssh == Ssh()

@@ -23,7 +23,7 @@ from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_cha
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import EndState
 from corotui.setup.prerequisites.table import PREREQUISITES
-from corotui.stack.facts.model import Corosync, Disk, Firewall, PortUse, Service
+from corotui.stack.facts.model import Address, Corosync, Disk, Firewall, Interface, PortUse, Service
 from corotui.workflow.findings import evaluate_state
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.probe_paths import paths_to_probe
@@ -130,11 +130,11 @@ def test_nodelist_of_another_cluster_is_not_offered_for_import():
 
 
 def test_stateful_firewall_blocks_udpu_but_not_knet():
-    assert enter(machines(firewalls=(STATEFUL,)), Step.PREREQUISITES) is NextActionKind.NEXT
+    assert enter(machines(firewalls=(STATEFUL,)), Step.NETWORK) is NextActionKind.NEXT
     state = machines(UDPU, firewalls=(STATEFUL,))
-    assert enter(state, Step.PREREQUISITES) is NextActionKind.FIX
+    assert enter(state, Step.NETWORK) is NextActionKind.FIX
     assert [finding.code for finding in fixable_errors(state)] == ["host-firewall"]
-    assert not needs_probe(state)
+    assert open_step_before(state, Step.ROLLOUT).step is Step.NETWORK
 
 
 def test_probe_holds_for_the_generated_file_but_not_for_another_transport():
@@ -176,7 +176,7 @@ def glyphs(state, index=2):
 def test_table_has_a_tick_only_for_what_was_checked():
     assert set(glyphs(machines()).values()) == {"ok"}
     found = glyphs(machines(root=False, clock=None))
-    assert (found["root access"], found["firewall"], found["clock"]) == ("error", "untested", "untested")
+    assert (found["root access"], found["clock"]) == ("error", "untested")
     assert step_status(machines(clock=None), Step.PREREQUISITES).state is StepState.NEEDS_ATTENTION
     state = replace(machines(), checking=frozenset({"node3"}))
     assert (set(glyphs(state, 0).values()), set(glyphs(state).values())) == ({"ok"}, {"busy"})
@@ -237,3 +237,34 @@ async def test_first_rollout_is_refused_if_a_link_has_failed_since_its_test(tmp_
         await workflow.rollout.execute(approve(replace(plan(), request=ConfRequest())))
     assert refusal.value.codes == ("udp-blocked",)
     await workflow.close()
+
+
+def with_chain(*rules):
+    chain = "\n".join(("chain input {", "type filter hook input priority 0; policy drop;", *rules, "}"))
+    return machines(firewalls=(Firewall("nftables", True, f"table inet filter {{\n{chain}\n}}"),))
+
+
+def test_rule_that_may_drop_packets_is_the_cause_if_the_probe_loses_them():
+    state = probed(with_chain("udp sport 53 accept"), into(2))
+    (cause,) = step_status(state, Step.NETWORK).blockers
+    assert (cause.code, cause.node, cause.certain) == ("host-firewall", "node3", False)
+    assert [item.code for item in state.findings if item.cause == cause.key] == ["udp-blocked"]
+    assert enter(state, Step.NETWORK) is NextActionKind.FIX
+    assert fixable_errors(state) == (cause,)
+
+
+def test_probe_that_passes_refutes_a_rule_that_may_drop_packets():
+    state = with_chain("udp sport 5405 accept")
+    assert "host-firewall" in [finding.code for finding in state.findings_of(Step.NETWORK)]
+    assert "host-firewall" not in [finding.code for finding in probed(state).findings]
+
+
+def test_firewall_is_judged_and_opened_only_for_the_selected_links():
+    state = with_chain("ip saddr 10.78.0.0/24 accept")
+    nodes = []
+    for number, node in enumerate(state.nodes, 1):
+        vpn = Interface("eth9", mtu=1500, up=True, addresses=(Address(ip_address(f"10.78.0.{number}"), 24),))
+        nodes.append(replace(node, facts=replace(node.facts, interfaces=(*node.facts.interfaces, vpn))))
+    (cause,) = step_status(evaluated(replace(state, nodes=tuple(nodes))), Step.NETWORK).blockers
+    commands = " ".join(cause.remedies[0].commands)
+    assert ("10.77.0.0/24" in commands, "10.78." in commands) == (True, False)

@@ -17,13 +17,15 @@ def read_baseline(directory: Directory) -> Baseline:
     """Return the baseline of a cluster directory. Changes nothing."""
     records = MemberRegistry(directory).records()
     members = frozenset(record.node.name for record in records if record.state is MemberState.MEMBER)
-    synced = synced_conf(directory)
+    with Journal(directory) as journal:
+        synced = _synced_conf(directory, journal)
+        moving = _moving_nodes(journal)
     known = None if synced is None else Nodelist.of(synced)
-    return Baseline(Nodelist.of(directory.read_conf()), known, members, _moving_nodes(directory))
+    return Baseline(Nodelist.of(directory.read_conf()), known, members, moving)
 
 
-def _moving_nodes(directory: Directory) -> tuple[str, ...]:
-    with Journal(directory) as journal, suppress(CorotuiError):
+def _moving_nodes(journal: Journal) -> tuple[str, ...]:
+    with suppress(CorotuiError):
         run = journal.last_rollout()
         if run is not None and run.is_unfinished:
             return tuple(run.plan.get("nodes_out", ()))
@@ -35,7 +37,12 @@ def synced_conf(directory: Directory) -> bytes | None:
 
     It is unknown after an incomplete rollout, and in a directory that an earlier release adopted.
     """
-    with Journal(directory) as journal, suppress(CorotuiError):
+    with Journal(directory) as journal:
+        return _synced_conf(directory, journal)
+
+
+def _synced_conf(directory: Directory, journal: Journal) -> bytes | None:
+    with suppress(CorotuiError):
         store = GenerationStore(directory, journal)
         for generation in store.all()[-1:]:
             run = journal.last_rollout()

@@ -187,7 +187,7 @@ async def _run_command(shell: Shell, line: str, remedy: Remedy) -> None:
             node=shell.node,
             command=line,
             returncode=error.returncode,
-            output=error.output.strip() or excerpt(" | ".join(last), 400),
+            output=error.output,
             next_step=error.next_step,
             purpose=remedy.title,
         ) from None

@@ -9,9 +9,9 @@ from corotui.changes.reboot.model import RebootPlan
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.refusal import Override, Refusal
+from corotui.error_lines import error_summary
 from corotui.errors import CommandStoppedError
 from corotui.patterns import regex
-from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.prerequisites.rpm_repositories import REPOSITORY_ID, dry_run, enable_command, select_repository
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import RemoteScript

@@ -30,7 +30,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
             workflow.require_nodes()
             await workflow.nodes.discover(packages=False)
             workflow.require_reachable()
-            with stop_on_signals(workflow.stop, out) as interrupted:
+            with stop_on_signals(workflow, out) as interrupted, workflow.outlasting_terminal():
                 try:
                     document, lines = await _run_build(args, workflow)
                 except CorotuiError as error:

@@ -97,7 +97,8 @@ async def check(args: argparse.Namespace, out: Output) -> int:
     if state.facts:
         out.lines([row.line.plain.rstrip() for row in render_checks(state, out.context())])
     applied = (*fixable_errors(state), *state.packages_missing)
-    brief = [_without_commands(finding, is_applied=finding in applied) for finding in state.findings]
+    causes = [finding for finding in state.findings if finding.cause is None]
+    brief = [_without_commands(finding, is_applied=finding in applied) for finding in causes]
     out.findings(state.findings if out.verbose else brief, title="")
     out.refer_to_manual(state.findings)
     is_verified = state.probe is None or state.probe.ok
@@ -167,7 +168,9 @@ async def network(args: argparse.Namespace, out: Output) -> int:
     )
     page = render_network(replace(state, findings_by_step={}), out.context())
     out.lines([row.line.plain.rstrip() for row in page])
-    out.findings([finding for finding in findings if finding.severity is not Severity.OK], title="")
+    out.findings(
+        [finding for finding in findings if finding.severity is not Severity.OK and not finding.cause], title=""
+    )
     return _conclude(findings, failed, out)
 
 

@@ -23,7 +23,7 @@ from corotui.console.render.layout import (
     faint,
     sections,
 )
-from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey, key_command
+from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey, key_command
 
 T = TypeVar("T")
 
@@ -83,10 +83,10 @@ def decision_dialog(question: str, explanation: str) -> Sheet:
     return Sheet(question, lambda context: context.text(explanation), n="no", y="yes")
 
 
-class SecretDialog(Dialog[SudoAnswer | None]):
+class SecretDialog(Dialog[SharedPassword | None]):
     """Prompts for a password or passphrase, which is kept only in memory.
 
-    The result holds the secret and the nodes on which sudo may use it, or is None if the operator declined.
+    The result holds the secret and the nodes that may receive it, or is None if the operator declined.
     """
 
     DEFAULT_CSS = """
@@ -95,21 +95,21 @@ class SecretDialog(Dialog[SudoAnswer | None]):
     AUTO_FOCUS = "Input"
     BINDINGS: ClassVar[list[BindingType]] = [Binding(_ONLY_KEY, "only_first", show=False)]
 
-    def __init__(self, heading: str, text: str, sudo_nodes: Sequence[str] = ()) -> None:
+    def __init__(self, heading: str, text: str, nodes: Sequence[str] = ()) -> None:
         """`text` explains what the secret is for, one sentence per line.
 
-        `sudo_nodes` are the nodes on which a sudo password may be used. The first of them requested it.
+        `nodes` are the nodes on which the password may be used. The first of them requested it.
         """
         buttons = {"esc": "skip", "enter": "submit"}
-        if len(sudo_nodes) > 1:
+        if len(nodes) > 1:
             buttons = {
                 "esc": "skip",
-                _ONLY_KEY: f"only {table_labels(sudo_nodes)[sudo_nodes[0]]}",
-                "enter": f"use on all {len(sudo_nodes)}",
+                _ONLY_KEY: f"only {table_labels(nodes)[nodes[0]]}",
+                "enter": f"use on all {len(nodes)}",
             }
         super().__init__(heading, buttons)
         self._text = text
-        self._sudo_nodes = tuple(sudo_nodes)
+        self._recipients = tuple(nodes)
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         return context.text(*lines_of(self._text))
@@ -120,16 +120,16 @@ class SecretDialog(Dialog[SudoAnswer | None]):
         return (field,)
 
     def action_only_first(self) -> None:
-        """Use the sudo password only on the node that requested the password."""
-        if self._sudo_nodes:
+        """Use the password only on the node that requested the password."""
+        if self._recipients:
             self.choose(_ONLY_KEY)
 
     def choose(self, key: str) -> None:
         field = self.query_one(Input)
         secret = Secret.from_text(field.value)
         field.value = ""  # the strings of the field cannot be overwritten, see Secret
-        nodes = self._sudo_nodes[:1] if key == _ONLY_KEY else self._sudo_nodes
-        self.answer(SudoAnswer(secret, nodes) if secret and key != "esc" else None)
+        nodes = self._recipients[:1] if key == _ONLY_KEY else self._recipients
+        self.answer(SharedPassword(secret, nodes) if secret and key != "esc" else None)
 
 
 class ConsolePrompter:
@@ -167,12 +167,16 @@ class ConsolePrompter:
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._prompt_for_secret(f"Log in to {node}", prompt.strip() or "Password:")
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        text = f"{prompt.strip()}\nYou can also use it on {format_list(others)}."
+        return await self._prompt(SecretDialog, f"Log in to {node}", text, (node, *others))
+
     async def passphrase(self, path: str) -> Secret | None:
         return await self._prompt_for_secret("Key passphrase", f"{path} is protected by a passphrase.")
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
         if node in self.skipped_sudo:
             return None
         where = f"You can also use it on {format_list(others)}." if others else f"It is used only on {node}."

@@ -37,10 +37,11 @@ _INTRODUCTIONS = {
     FencingStage.NOT_RUNNING: ("Pacemaker is not running yet. The Rollout step starts it.",),
     FencingStage.UNREAD: ("Waiting for Pacemaker's configuration.",),
     FencingStage.NO_DEVICES: (
-        "The cluster has no fence device.",
+        "The cluster has no fence device. While fencing is enabled, no service can start.",
         "Pacemaker recovers the services of a lost node only after it has switched that node off.",
         "For that it needs a BMC, a power distribution unit, a hypervisor or a cloud's API.",
         "You need the device's address and login. corotui tests them from each node before it changes Pacemaker.",
+        "For a trial without a fence device, press 1.",
     ),
 }
 

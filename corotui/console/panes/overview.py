@@ -17,6 +17,7 @@ from corotui.console.keys import KeyBinding, KeyScope, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
+from corotui.console.render.first_service import next_command, render_first_service
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_folded_grid
 from corotui.console.render.header import diagnosed_troubles, is_planned_work
 from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContext, Row, StyledLine, mark, sections
@@ -40,6 +41,7 @@ from corotui.monitor.overview.model import Overview, Trouble
 from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.services import ServiceState
+from corotui.workflow.first_service import unmoved_address
 from corotui.workflow.state import RebootStatus, WorkflowState
 
 if TYPE_CHECKING:
@@ -108,7 +110,11 @@ class OverviewPane(ClusterPane):
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         most = 6 if self._is_tall else 2
-        problems = render_problems(ring, overview, context, most, self._render_causes(ring, context, most))
+        causes = self._render_causes(ring, context, most)
+        first_service = render_first_service(state, context)
+        if not causes and next_command(state):
+            causes, first_service = first_service, []
+        problems = sections(render_problems(ring, overview, context, most, causes), first_service)
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
@@ -238,7 +244,10 @@ class OverviewPane(ClusterPane):
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         selected = self.selected
         node = selected if isinstance(selected, str) else ""
-        actions = action_keys(self.console, selected)
+        actions = list(action_keys(self.console, selected))
+        address = unmoved_address(state, self.style_context.now())
+        if address and actions:
+            actions[0] = replace(action_keys(self.console, GridItem(address))[0], label=f"move {address}")
         # Beside a list of services, a bare "start" would seem to mean the selected service.
         labels = {"R": "restart nodes", "s": "stop node", "t": "start nodes"}
         corosync = [replace(key, label=labels.get(key.key, key.label)) for key in self.corosync_keys(state, node)]
@@ -247,6 +256,10 @@ class OverviewPane(ClusterPane):
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
         return (self._fix_key(), reboot, test, *actions, *corosync, refresh, self._fold_key())
+
+    def text_to_copy(self) -> tuple[str, str]:
+        lines = next_command(self.state)
+        return ("\n".join(lines), "the command") if lines else super().text_to_copy()
 
     def _fix_key(self) -> KeyBinding:
         about = "take the doctor's next step; shows the plan first"

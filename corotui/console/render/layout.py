@@ -174,7 +174,7 @@ class LazyRow(Row):
     __eq__ = object.__eq__  # comparing the contents would render every row
 
     @cached_property
-    def line(self) -> StyledLine:  # type: ignore[override]
+    def line(self) -> StyledLine:  # type: ignore[override]  # a lazy property in place of the field
         return self._render()
 
 

@@ -77,7 +77,7 @@ def _render_page(state: WorkflowState, context: RenderContext, matrix: list[Row]
 
 def _render_findings(state: WorkflowState, context: RenderContext, *, shows_names: bool) -> list[Row]:
     """Return what blocks the step, with the way around it, and then the other findings."""
-    findings = state.findings_of(Step.NETWORK)
+    findings = [finding for finding in state.findings_of(Step.NETWORK) if finding.cause is None]
     blockers = [finding for finding in step_status(state, Step.NETWORK).blockers if finding in findings]
     folded = [] if shows_names else name_warnings(state)
     rows = render_findings([replace(finding, severity=Severity.ERROR) for finding in blockers], context)

@@ -19,6 +19,8 @@ def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
 
 def render_steps(progress: Progress, context: RenderContext) -> list[Row]:
     """Return a row for each step, with a cell for each node. A cluster-wide step has a single wide cell."""
+    if not progress.steps:
+        return []
     first = max([12, *map(len, progress.steps)])
     together = max(1, (context.width - first) // (_MIN_COLUMN + 2))  # number of nodes that fit side by side
     groups = [progress.nodes[start : start + together] for start in range(0, max(1, len(progress.nodes)), together)]

@@ -43,9 +43,10 @@ def render_software(state: WorkflowState, context: RenderContext) -> list[Row]:
     if not state.nodes:
         return context.note("There are no nodes yet. Add one in the Nodes step.")
     if progress := running_work(state):
+        owner = context.note(f"{progress.operator} runs this in another process.") if progress.operator else []
         if is_build(progress):
-            return render_build(progress, _versions(state), context)
-        return render_progress(progress, context)
+            return [*render_build(progress, _versions(state), context), *owner]
+        return sections(render_progress(progress, context), owner)
     if failure := state.failed_install:
         return _render_failure(failure, state, context)
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
@@ -72,8 +73,6 @@ def _render_failure(failure: InstallFailure, state: WorkflowState, context: Rend
     if failure.is_download:  # the error's own advice is about flags
         keys = "Press Enter to give a mirror, a URL or a local archive, or to correct the checksum."
         advice = ""
-    elif failure.install.method is InstallMethod.PACKAGE and state.nodes_without_corosync:
-        keys = "Press Enter to try again. If the distribution has no package, press c to build a release."
     else:
         keys = "Press Enter to try again, or Esc to change the choice."
     rows += context.text(keys, style="accent", first="  ")

@@ -72,7 +72,7 @@ class ErrorBarrier(MessagePump):
     async def _dispatch_message(self, message: Message) -> None:
         try:
             await super()._dispatch_message(message)
-        except Exception as error:
+        except Exception as error:  # reported as an internal error
             if not self.console_app.handle_internal_error(error):
                 raise
 

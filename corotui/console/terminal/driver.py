@@ -77,7 +77,7 @@ class ConsoleDriver(LinuxDriver):
         if self._writer is None and sys.__stderr__ is not None:  # the same stream that Textual's driver uses
             self._writer = Writer(sys.__stderr__.fileno())
             self._writer.start()
-        super().start_application_mode()  # type: ignore[no-untyped-call]
+        super().start_application_mode()  # type: ignore[no-untyped-call]  # Textual has no annotations here
 
     def write(self, data: str) -> None:
         if self._writer is not None and not data.startswith(_POINTER_SHAPE):

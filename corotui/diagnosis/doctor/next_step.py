@@ -25,6 +25,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
+from corotui.diagnosis.doctor.steps import prevents_start
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
@@ -109,6 +110,11 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
     candidates.sort(key=lambda finding: finding.code == UNCLEAN)  # without quorum, Pacemaker fences no node anyway
     chosen = min(candidates, key=urgency, default=None)
+    if chosen is not None and chosen.code == CHANGE_INTERRUPTED:  # the recovery would fail at that start again
+        obstacles = [
+            finding for finding in candidates if prevents_start(finding) and not finding.remedies[0].starts_daemon
+        ]
+        chosen = next(iter(obstacles), chosen)
     # A start can promote a node. A held node may have the newest data, so it must be eligible by then. The hold
     # may also be the reason why its resource is stopped.
     if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):

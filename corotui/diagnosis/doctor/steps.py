@@ -8,17 +8,21 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, PacemakerChange, Remedy
+from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, PacemakerChange, Remedy, Risk, Severity
+from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.causes import data, dead_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
+from corotui.diagnosis.doctor.parts import part_of
 from corotui.monitor.membership import MAJORITY_LOST
 from corotui.monitor.pmxcfs import DIVERGED
 from corotui.monitor.service_probes import PROBE_FAILED
+from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
 _DURING_SPLIT = (
     "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
 )
 _DIVERGED = "This fix could merge the two versions of /etc/pve. Choose one of them first."
+_BEFORE_ANY_START = (Part.PROGRAM, Part.SOCKET, Part.DIRECTORIES, Part.WRITABILITY, Part.DISK)
 
 Offer = Callable[[DiagnosisContext, Sequence[Finding], Finding], tuple[Remedy, ...]]
 """Returns the remedies of the finding, which is one of the given findings."""
@@ -29,6 +33,7 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
     unprepared = data.nodes_to_repair_first(context)
     is_split = any(finding.code == SPLIT_BRAIN for finding in findings)
     has_diverged = any(finding.code == DIVERGED for finding in findings)
+    needs_recovery = any(finding.code == CHANGE_INTERRUPTED for finding in findings)
     checked = []
     for finding in findings:
         remedies = []
@@ -43,10 +48,30 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
                 remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
             elif remedy.is_automatic and has_diverged:
                 remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DIVERGED))
+            elif (
+                needs_recovery
+                and prevents_start(finding)
+                and remedy.starts_corosync
+                and remedy.commands
+                and remedy.risk is Risk.NONE
+            ):
+                remedies.append(_before_recovery(remedy))
             else:
                 remedies.append(remedy)
         checked.append(replace(finding, remedies=tuple(remedies)))
     return checked
+
+
+def prevents_start(finding: Finding) -> bool:
+    """True if corosync cannot start with any configuration until the finding is fixed."""
+    return finding.severity is Severity.ERROR and part_of(finding.code) in _BEFORE_ANY_START
+
+
+def _before_recovery(remedy: Remedy) -> Remedy:
+    """Return a remedy without its start, which an unfinished change would refuse. The recovery starts corosync."""
+    title = f"let corosync start again on {remedy.node}"
+    consequence = "corosync stays stopped until `corotui recover` has run."
+    return Remedy(title, remedy.node, remedy.commands, consequence=consequence, action=remedy.action)
 
 
 def with_emergency_steps(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:

@@ -61,7 +61,9 @@ class EventIndex:
         self.names = NodeNames(logs)
         self.clocks = ClockOffsets(logs.events, logs.clocks_ahead)
         ordered = sorted((self._correct(self.names.rename(event)) for event in logs.events), key=TIME)
-        self.events = list(_without_repeated_quorum(list(_without_repeated_members(_without_test_runs(ordered)))))
+        real = _without_test_runs(ordered)
+        ends = _ends_of_corosync_logs(real)
+        self.events = list(_without_repeated_quorum(list(_without_repeated_members(real, ends)), ends))
         self._positions = {id(event): position for position, event in enumerate(self.events)}
         self._by_kind: dict[tuple[LogKind, str], list[LogEvent]] = defaultdict(list)  # the node "" is all nodes
         self._by_node: dict[str, list[LogEvent]] = defaultdict(list)
@@ -302,10 +304,9 @@ def _ends_of_corosync_logs(events: Sequence[LogEvent]) -> dict[str, float]:
     return ends
 
 
-def _without_repeated_members(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
+def _without_repeated_members(events: Sequence[LogEvent], ends: dict[str, float]) -> Iterator[LogEvent]:
     """Keep Pacemaker's membership messages only if corosync's are missing, and only those of the controller."""
     with_corosync = {event.node for event in events if event.kind is LogKind.MEMBERSHIP and event.ring}
-    ends = _ends_of_corosync_logs(events)
     for event in events:
         if event.kind in (LogKind.NODE_LOST, LogKind.NODE_JOINED):
             is_echo = event.node in with_corosync and event.at <= ends.get(event.node, inf)
@@ -314,7 +315,7 @@ def _without_repeated_members(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
         yield event
 
 
-def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
+def _without_repeated_quorum(events: Sequence[LogEvent], ends: dict[str, float]) -> Iterator[LogEvent]:
     """Keep one event for each change of a node's quorum. A daemon that starts or stops does not lose quorum."""
     quorum_kinds = (LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED)
     with_corosync = {event.node for event in events if event.kind in quorum_kinds and event.line.program == "corosync"}
@@ -322,7 +323,6 @@ def _without_repeated_quorum(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
     for event in events:
         if event.kind in (LogKind.QUORUM_LOST, LogKind.COROSYNC_STOPPING) and event.line.program == "corosync":
             losses[event.node].append(event)
-    ends = _ends_of_corosync_logs(events)
     quorate: dict[str, bool] = {}
     for event in events:
         has_corosync = event.node in with_corosync and event.at <= ends.get(event.node, inf)

@@ -35,7 +35,7 @@ class IncidentKind(StrEnum):
     """A daemon was stopped or restarted, and the logs show no command that an administrator gave for it."""
     ORDERLY_REBOOT = "orderly-reboot"
     """A node shut down and booted, and the logs do not show who requested that."""
-    TOKEN_LOST = "token-lost"  # noqa: S105
+    TOKEN_LOST = "token-lost"  # noqa: S105 - totem's token, not a secret
     FENCING_DECIDED = "fencing-decided"
     """The logs show neither a loss of the node nor the result of its fencing."""
     SERVICE_INTERRUPTED = "service-interrupted"

@@ -9,14 +9,15 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.monitor.pacemaker.codes import DEVICE_DOWN
+from corotui.monitor.pacemaker.codes import DEVICE_DOWN, UNFENCEABLE
 from corotui.monitor.pacemaker.failures import errors_in, failure_reason
 from corotui.monitor.pacemaker.nodes import fencing_awaits_quorum, is_fenced_while_online
 from corotui.monitor.pacemaker.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
 from corotui.monitor.pacemaker.obstacles import Obstacle, failure_obstacle
+from corotui.monitor.pacemaker.reasons import lacks_fence_device
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
-from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.cib import Cib, FenceDevice
 from corotui.stack.pacemaker.commands import cleanup_remedy
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
 from corotui.stack.pacemaker.holds import PAUSED
@@ -214,6 +215,8 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
                 why="Pacemaker no longer has a record of that failure.",
                 remedies=(cleanup_remedy(view.state, device, may_fail_again=False),),
             )
+    if view.depth is not Depth.STATUS and not state.resources and lacks_fence_device(view):
+        yield _nothing_can_start(view)
     if len(state.nodes) < 2 or not state.service_resources:
         return
     gaps: dict[str, list[str]] = {}
@@ -229,11 +232,28 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
         manual = _repair_steps(view, nodes[0])
         yield Finding(
             Severity.WARNING,
-            DEVICE_DOWN if all_disabled else "node-unfenceable",
+            DEVICE_DOWN if all_disabled else UNFENCEABLE,
             f"{format_list(nodes, most=4)} cannot be fenced because {gap}.",
             why="If such a node fails, Pacemaker recovers none of its resources.",
             remedies=(Remedy("repair fencing", manual=manual),),
         )
+
+
+def _nothing_can_start(view: PacemakerView) -> Finding:
+    """Pacemaker starts no resource while fencing is enabled and impossible (lib/pengine/unpack.c)."""
+    manual = f"Run `corotui fencing add`. For a trial without fencing, run `{disable_fencing(view.cib)}` on a node."
+    return Finding(
+        Severity.WARNING,
+        UNFENCEABLE,
+        "No service can start without a fence device.",
+        why="Without fencing, a service can run on two nodes and damage its data.",
+        remedies=(Remedy("add a fence device", manual=manual),),
+    )
+
+
+def disable_fencing(cib: Cib) -> str:
+    """Return the command that lets a trial cluster start services without a fence device."""
+    return command("crm_attribute", "--name", cib.option_name("enabled"), "--update", "false")
 
 
 def _fencing_off(view: PacemakerView) -> Finding:

@@ -18,6 +18,7 @@ from corotui.monitor.pacemaker.codes import (
     FAILED,
     NO_FAILOVER,
     UNCLEAN,
+    UNFENCEABLE,
 )
 from corotui.monitor.pacemaker.instances import instance_findings
 from corotui.monitor.pacemaker.nodes import general_findings, split_findings
@@ -105,7 +106,7 @@ def protection_findings(view: PacemakerView, *, has_outage: bool) -> list[Findin
     findings = [*fencing.fencing_findings(view), *running_findings(view)]
     findings.sort(key=lambda finding: finding.code != "node-unhealthy")  # it also bans the fence devices
     if has_outage and lacks_fence_device(view):
-        return [finding for finding in findings if finding.code != "node-unfenceable"]
+        return [finding for finding in findings if finding.code != UNFENCEABLE]
     return findings
 
 

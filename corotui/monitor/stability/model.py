@@ -21,7 +21,7 @@ class DisturbanceKind(StrEnum):
     """What happened to the ring."""
 
     TOKEN_LOST = "token-lost"  # noqa: S105 - totem's token, not a secret
-    TOKEN_LATE = "token-late"  # noqa: S105
+    TOKEN_LATE = "token-late"  # noqa: S105 - likewise
     PAUSE = "pause"
     LINK_FAILURE = "link-failure"
     RETRANSMITS = "retransmits"

@@ -205,6 +205,8 @@ class DroppingRule(NamedTuple):
     """The full name of the firewall chain, such as ("inet", "filter", "input") or ("INPUT",)."""
     text: str
     """The firewall rule as nftables or iptables prints it."""
+    is_certain: bool = True
+    """False if a condition that corotui cannot evaluate might let the packets pass."""
 
     @property
     def location(self) -> str:
@@ -244,6 +246,10 @@ class Cause:
         return self.host or self.region.node
 
     @property
+    def is_certain(self) -> bool:
+        return self.instead is None and (self.rule is None or self.rule.is_certain)
+
+    @property
     def direction(self) -> str:
         """The direction of the fault as seen from `node`: "in", "out" or "both".
 
@@ -267,7 +273,7 @@ class Cause:
             "rule": self.rule.text if self.rule is not None else "",
             "amount": round(self.amount, 4),
             "by": self.by,
-            "certain": self.instead is None,
+            "certain": self.is_certain,
         }
 
 
@@ -428,10 +434,15 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
     by = seen.rejected_by
     if error in (SendError.NETWORK_UNREACHABLE, SendError.ADMINISTRATIVELY) and not by:
         return Symptom.NO_ROUTE, Owner.ROUTE, sender, "", None
-    if rule := _dropping_rule(path.path, cell, facts):
+    rules = sorted(_dropping_rules(path.path, cell, facts), key=lambda rule: not rule.is_certain)
+    node = next((end.node for end in path.path.ends if str(end.address) == by), "")
+    is_silent = error in (SendError.NONE, SendError.OTHER)
+    for rule in rules:
+        is_reported = rule.node == node or (error is SendError.FILTERED and rule.node == sender)
+        if not (rule.is_certain or is_silent or is_reported):
+            continue
         symptom = Symptom.REJECTED if "reject" in rule.text.lower() else Symptom.BLOCKED
         return symptom, Owner.FIREWALL, rule.node, "", rule
-    node = next((end.node for end in path.path.ends if str(end.address) == by), "")
     match error:
         case SendError.NONE | SendError.OTHER:
             return None
@@ -448,8 +459,8 @@ _COUNTERS = regex(r" packets \d+ bytes \d+")
 """Matches the packet counters of a firewall rule, which were read before the probe ran."""
 
 
-def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) -> DroppingRule | None:
-    """Return a firewall rule on the sender or receiver that definitely drops the packets between them, or None."""
+def _dropping_rules(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) -> Iterator[DroppingRule]:
+    """Yield the firewall rules on the sender and the receiver that drop the packets between them, or may do so."""
     sender, receiver = (next(end for end in path.ends if end.node == node) for node in cell)
     for end in (sender, receiver):
         incoming = end is receiver
@@ -464,10 +475,9 @@ def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) 
         )
         for firewall in facts[end.node].firewalls if end.node in facts else ():
             for outcome in filter_packet(firewall.tool, firewall.rules, packet) if firewall.is_whole else ():
-                if outcome.is_refused:
-                    chain, rule = outcome.refusals[-1]
-                    return DroppingRule(end.node, incoming, firewall.tool, chain, _COUNTERS.sub("", rule))
-    return None
+                for chain, rule in outcome.refusals[-1:]:
+                    text = _COUNTERS.sub("", rule)
+                    yield DroppingRule(end.node, incoming, firewall.tool, chain, text, outcome.is_refused)
 
 
 def _silent(path: PathPairs, cells: Collection[Cell]) -> Iterator[Cause]:

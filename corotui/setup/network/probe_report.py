@@ -9,6 +9,7 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_age, format_latency, format_list
+from corotui.cluster.subject import Part, subjects_on
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import Document
 from corotui.conf.effects import ConfLink, Timers, conf_links, effective_timers
@@ -389,7 +390,8 @@ def cause_findings(
             why=" ".join(filter(None, (_owner(cause), impact, alternative))),
             evidence=tuple(_evidence(cause, affected)),
             remedies=tuple(remedies_for(cause, [pairs.path for pairs in affected], facts)),
-            certain=cause.instead is None,
+            certain=cause.is_certain,
+            about=subjects_on([cause.node or ""], Part.PATH if cause.owner is Owner.FIREWALL else Part.OTHER),
         )
 
 
@@ -417,11 +419,12 @@ def _owner(cause: Cause) -> str:
     match cause.owner:
         case Owner.FIREWALL:
             known_by = cause.rule.location if cause.rule else "reported by its kernel"
-            return f"The firewall on {cause.node} blocks the packets ({known_by})."
+            verb = "blocks" if cause.is_certain else "probably blocks"
+            return f"The firewall on {cause.node} {verb} the packets ({known_by})."
         case Owner.NETWORK if cause.by:
             return f"{cause.by} is not a cluster node, so it is a router or firewall between the nodes."
         case Owner.NETWORK:
-            return "The fault is between the nodes, for example in a switch, VLAN, router or security group."
+            return "The fault is probably between the nodes, for example in a switch, VLAN, router or security group."
         case Owner.UNKNOWN:
             return "No firewall rule on the nodes explains this. Check the security group, switch port and cable."
     return ""

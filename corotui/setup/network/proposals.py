@@ -360,6 +360,22 @@ def _routed(nodes: NodesNetwork) -> Iterator[LinkProposal]:
             yield _link(group, nodes, LinkKind.ROUTED)
 
 
+def _by_routes(nodes: NodesNetwork) -> Iterator[LinkProposal]:
+    """Yield a link for each network in which every node has a /32 or /128 address and a route, as in some clouds."""
+    groups: dict[IpNetwork, list[Candidate]] = {}
+    for candidate in nodes.candidates:
+        if candidate.kind is not LinkKind.ROUTED:
+            continue
+        routes = [route for route in nodes.facts[candidate.end.node].routes if not route.is_default]
+        own = [route.network for route in routes if route.interface == candidate.interface.name]
+        for network in dict.fromkeys(own):
+            if candidate.address.ip in network:
+                groups.setdefault(network, []).append(candidate)
+    for network, group in groups.items():
+        if len({candidate.end.node for candidate in group}) == len(nodes.facts) > 1:
+            yield _link(group, nodes, LinkKind.ROUTED, network)
+
+
 def _requested_link(network: IpNetwork, nodes: NodesNetwork) -> LinkProposal:
     """Build the link for a network that the operator specified, from each node's address in it, ignoring netmasks.
 
@@ -398,7 +414,7 @@ def _rank(link: LinkProposal, nodes: NodesNetwork) -> tuple[object, ...]:
         not link.usable,
         not link.usable and order.index(link.kind),
         link.is_tunnel,
-        order.index(link.kind),
+        0 if _is_dedicated_route(link, nodes) else order.index(link.kind),
         len(link.mtus) > 1 or (link.kind is LinkKind.SUBNET and len({end.prefix for end in link.endpoints}) > 1),
         len(_on_default_route(link, nodes)),
         -(_speed(link) or 0),
@@ -408,6 +424,11 @@ def _rank(link: LinkProposal, nodes: NodesNetwork) -> tuple[object, ...]:
         int(link.network.network_address),
         link.network.prefixlen,
     )
+
+
+def _is_dedicated_route(link: LinkProposal, nodes: NodesNetwork) -> bool:
+    """True for a private network with routed addresses, which is as good as a dedicated subnet."""
+    return link.kind is LinkKind.ROUTED and all(nodes.default_wires.values()) and not _on_default_route(link, nodes)
 
 
 def _speed(link: LinkProposal) -> int | None:
@@ -450,7 +471,7 @@ def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], n
         return f"corosync {oldest} requires the same IP version on all links"
     if len(link.mtus) > 1:
         return "the MTU differs between nodes"
-    if link.kind is LinkKind.ROUTED:
+    if link.kind is LinkKind.ROUTED and _on_default_route(link, nodes):
         return "a better link is available"
     return ""
 
@@ -504,7 +525,9 @@ def _with_reason(link: LinkProposal, selected: Sequence[LinkProposal], nodes: No
 
 
 def _properties(link: LinkProposal, nodes: NodesNetwork) -> Iterator[str]:
-    if link.kind is LinkKind.ROUTED:
+    if _is_dedicated_route(link, nodes):
+        yield "routed, dedicated (no default route)"
+    elif link.kind is LinkKind.ROUTED:
         yield "routed because the nodes have no common subnet"
     elif link.kind is LinkKind.POINT_TO_POINT:
         yield "point-to-point between the two nodes"
@@ -529,7 +552,8 @@ def propose_links(facts: Mapping[str, NodeFacts], requested: Sequence[IpNetwork]
     """Return a link proposal for each of the nodes' networks and each `requested` network, best first.
 
     See `rank_links` for the order. If the nodes have no common network, the addresses on their default routes form one
-    routed link. Host-internal networks are included and marked as unusable.
+    routed link. Single addresses are grouped by their routes. Host-internal networks are included and marked as
+    unusable.
     """
     nodes = NodesNetwork(facts)
     # One proposal for each network, since the console refers to a link by its network.
@@ -539,6 +563,9 @@ def propose_links(facts: Mapping[str, NodeFacts], requested: Sequence[IpNetwork]
             links.setdefault(network, _link(group, nodes, kind, network))
     if not any(link.usable for link in links.values()):
         for link in _routed(nodes):
+            links.setdefault(link.network, link)
+    for link in _by_routes(nodes):
+        if not any(link.endpoints == other.endpoints for other in links.values()):
             links.setdefault(link.network, link)
     only_requested = set(requested).difference(links)
     links |= {network: _requested_link(network, nodes) for network in only_requested}

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command, quote, restore_labels
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import HOST_FIREWALL, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
 from corotui.patterns import regex
@@ -84,7 +84,7 @@ def findings(
             exception = ", except for replies" if blocked.replies_pass else ""
             yield Finding(
                 Severity.ERROR if prevents_joining else Severity.WARNING,
-                "host-firewall",
+                HOST_FIREWALL,
                 f"The firewall on {node} {effect} {_udp(blocked.ports)}{exception} ({blocked.location}).",
                 node=node,
                 place=blocked.location,
@@ -94,6 +94,7 @@ def findings(
                 evidence=(Evidence(blocked.rule, node, blocked.location),),
                 remedies=(blocked.remedy,) if blocked.remedy else (),
                 certain=blocked.certain,
+                is_dormant=blocked.replies_pass and knet,
             )
 
 

@@ -1,51 +1,90 @@
-"""Asks a node's package manager whether it could install packages, and reports the answer as findings."""
+"""Lets a node's package manager download the packages of an installation, and reports the result as findings."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
+from corotui.error_lines import error_summary
 from corotui.errors import CommandStoppedError
 from corotui.patterns import regex
 from corotui.setup.prerequisites.distributions import advice_for
-from corotui.setup.prerequisites.package_errors import error_summary
-from corotui.setup.prerequisites.packages import APT_FETCH_OPTIONS, zypper
-from corotui.setup.prerequisites.rpm_repositories import REPOSITORY_ID, disabled_repository, dry_run
+from corotui.setup.prerequisites.packages import zypper
+from corotui.setup.prerequisites.rpm_repositories import REPOSITORY_ID, disabled_repository, dnf, dry_run
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts, Os, PackageCheck, PackageUse
 
 PACKAGE_UNAVAILABLE = "package-unavailable"
-_SECONDS = 180.0
+_SECONDS = 300.0
 """The first query of dnf downloads the lists of all repositories."""
+_NOT_DOWNLOADED = 69  # EX_UNAVAILABLE
 _NOT_TESTED = 75  # EX_TEMPFAIL
 _ENABLE = regex(f"corotui: enable ({REPOSITORY_ID})")
+_LOCKED = "corotui: locked "
+_DOWNLOAD_ADVICE = (
+    "Check the node's route, DNS and repositories with `{update}` as root. A proxy must be set in {file}, because "
+    "corotui does not use the variables of a login shell."
+)
+_TOOLS = {
+    "apt": ("apt-get update", "/etc/apt/apt.conf.d/ (Acquire::http::Proxy)"),
+    "dnf": ("dnf makecache", "/etc/dnf/dnf.conf"),
+    "yum": ("yum makecache", "/etc/yum.conf"),
+    "zypper": ("zypper refresh", "/etc/sysconfig/proxy"),
+}
+"""The command that reads the repositories, and the place of the proxy setting."""
 
-# The lists of a new machine are often empty or outdated. Newer ones go to a temporary directory, so nothing changes.
-_APT = """\
-try() {{ LC_ALL=C apt-get -q -s install {words} 2>&1 </dev/null; }}
-try >/dev/null && exit
-lists=$(mktemp -d /var/tmp/corotui.XXXXXX) || exit {not_tested}
-trap 'rm -rf "$lists"' EXIT
-trap 'exit 1' HUP INT TERM PIPE
-chmod 755 "$lists" && mkdir "$lists/lists" "$lists/cache" || exit {not_tested}
-printf 'Dir::State::lists "%s/lists"; Dir::Cache "%s/cache";\\n' "$lists" "$lists" >"$lists/apt.conf"
-export APT_CONFIG="$lists/apt.conf"
-LC_ALL=C apt-get -qq {options} -o Acquire::Languages=none update 2>&1 </dev/null |
-    sed -n 's/^W: Failed/E: Failed/; /^E:/p'
-try
+# `apt-get check` takes the locks as an installation does, and also fails after an interrupted run of dpkg.
+_APT_STATE = f"""\
+export LC_ALL=C
+if ! state=$(apt-get -qq check 2>&1 </dev/null); then
+    holder=$(printf '%s\\n' "$state" | sed -n 's/^E: \\(Could not get lock\\)/\\1/p')
+    [ -n "$holder" ] || {{ printf '%s\\n' "$state"; exit 1; }}
+    printf '{_LOCKED}%s\\n' "$holder"
+fi
 """
+# The download goes to a directory of its own, so that it needs no lock. apt has verified each file that is moved to its
+# cache. The lists of a new machine are often empty or outdated. Newer ones are temporary, so they change no other run.
+_APT = """\
+{state}
+eval "$(apt-config shell cache Dir::Cache::archives/d)"
+work=$(mktemp -d /var/tmp/corotui.XXXXXX) || exit {not_tested}
+keep() {{ find "$work/archives" -maxdepth 1 -type f -name '*.deb' -exec mv -t "$cache" {{}} + 2>/dev/null; }}
+trap 'keep; rm -rf "$work"' EXIT
+too_slow() {{ echo 'E: The download has not finished within 80 s.'; exit {not_tested}; }}
+trap 'exit 1' HUP INT TERM PIPE
+chmod 755 "$work" && mkdir -p "$work/lists" "$work/cache" "$work/archives/partial" || exit {not_tested}
+find "$cache" -maxdepth 1 -name '*.deb' -exec ln -st "$work/archives" {{}} +
+get() {{ timeout 80 apt-get -q {options} -o Dir::Cache::archives="$work/archives" "$@" 2>&1 </dev/null; }}
+get -y --download-only install {words} >/dev/null && exit
+[ $? = 100 ] || too_slow
+printf 'Dir::State::lists "%s/lists"; Dir::Cache "%s/cache";\\n' "$work" "$work" >"$work/apt.conf"
+export APT_CONFIG="$work/apt.conf"
+unread=$(get -o Acquire::Languages=none update | sed -n 's/^W: Failed/E: Failed/; /^E:/p')
+if ! result=$(get -s install {words}); then
+    printf '%s\\n' "${{unread:-$result}}"
+    [ -z "$unread" ] || exit {not_downloaded}
+    exit 1
+fi
+get -y --download-only install {words} && exit
+[ $? = 100 ] || too_slow
+exit {not_downloaded}
+"""
+_APT_OPTIONS = "-o Acquire::Retries=1 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10 -o Debug::NoLocking=1"
+# With the check of signatures, dnf would import keys. The installation checks them.
 _DNF = """\
 try() {{ {dry_run}; }}
+download() {{ LC_ALL=C {download} 2>&1 </dev/null || exit {not_downloaded}; }}
 repository_options= needed=
-result=$(try) && exit
+result=$(try) && download && exit
 for repository in {repositories}; do
     repository_options="$repository_options --enablerepo=$repository --setopt=$repository.skip_if_unavailable=0"
     needed="$needed $repository"
     result=$(try) || continue
     printf 'corotui: enable %s\\n' $needed
+    download
     exit
 done
 printf '%s\\n' "$result"
@@ -54,27 +93,28 @@ exit 1
 # zypper exits with 7 if another program holds its lock.
 _ZYPPER = """\
 export LC_ALL=C
-{{ {dry_run}; }} 2>&1 </dev/null && exit
+{{ {download}; }} 2>&1 </dev/null && exit
 [ $? != 7 ] || exit {not_tested}
 exit 1
 """
 
 
 def _script(tool: str, use: PackageUse, words: str) -> str:
+    codes = {"not_tested": _NOT_TESTED, "not_downloaded": _NOT_DOWNLOADED}
     if tool == "apt":
-        return _APT.format(words=words, options=" ".join(APT_FETCH_OPTIONS), not_tested=_NOT_TESTED)
+        return _APT.format(state=_APT_STATE, words=words, options=_APT_OPTIONS, **codes)
     if tool == "zypper":
-        line = zypper("install", "--dry-run", "--no-recommends", more=words)
-        return _ZYPPER.format(dry_run=line, not_tested=_NOT_TESTED)
+        return _ZYPPER.format(download=zypper("install", "--download-only", "--no-recommends", more=words), **codes)
     uses = (use, PackageUse.CLUSTER) if use is PackageUse.BUILD else (use,)
     repositories = " ".join(f"$({disabled_repository(tool, wanted)})" for wanted in uses)
-    return _DNF.format(dry_run=dry_run(tool, f"install {words}"), repositories=repositories)
+    download = f"{dnf(tool, '-y', '--nogpgcheck', '--downloadonly', 'install')} {words}"
+    return _DNF.format(dry_run=dry_run(tool, f"install {words}"), download=download, repositories=repositories, **codes)
 
 
 async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, words: str) -> PackageCheck:
-    """Run an installation as a dry run. `words` are its shell words, and `subject` names them in a sentence.
+    """Download the packages of an installation. `words` are its shell words, and `subject` names them in a sentence.
 
-    Changes only the caches of dnf and zypper. Raises NodeUnreachableError.
+    Changes only the package manager's cache. Raises NodeUnreachableError.
     """
     script = RemoteScript(_script(os.package_tool, use, words), timeout=_SECONDS, name="packages")
     try:
@@ -83,9 +123,24 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
         return PackageCheck(use, subject, None, f"{os.package_tool} did not answer within {_SECONDS:.0f} s.")
     if result.ok:
         found = (_ENABLE.fullmatch(line) for line in lines_of(result.text))
-        return PackageCheck(use, subject, True, disabled_repositories=tuple(match[1] for match in found if match))
+        repositories = tuple(match[1] for match in found if match)
+        return PackageCheck(use, subject, True, disabled_repositories=repositories, lock=_lock_in(result.text))
     reason = error_summary(f"{result.text}\n{result.error_text}")
-    return PackageCheck(use, subject, None if result.exit_code == _NOT_TESTED else False, reason)
+    if result.exit_code == _NOT_TESTED:
+        return PackageCheck(use, subject, None, reason)
+    return PackageCheck(use, subject, False, reason, is_download_error=result.exit_code == _NOT_DOWNLOADED)
+
+
+async def read_package_lock(shell: Shell, os: Os) -> str:
+    """Return apt's sentence about the holder of its lock, or "". dnf and zypper wait for their locks themselves."""
+    if os.package_tool != "apt":
+        return ""
+    return _lock_in((await RemoteScript(_APT_STATE, timeout=_SECONDS, name="package lock").run(shell)).text)
+
+
+def _lock_in(output: str) -> str:
+    found = (line.removeprefix(_LOCKED) for line in lines_of(output) if line.startswith(_LOCKED))
+    return excerpt(next(found, ""), 200)
 
 
 def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
@@ -94,14 +149,19 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
     evidence = (Evidence(check.reason, node, facts.os.package_tool),)
     if check.can_install is None:
         what = f"Could not check whether {node} can install {check.subject}."
-        return Finding(Severity.WARNING, PACKAGE_UNAVAILABLE, what, node=node, evidence=evidence, certain=False)
+        return Finding(
+            Severity.WARNING, PACKAGE_UNAVAILABLE, what, node=node, why=check.reason, evidence=evidence, certain=False
+        )
+    if check.is_download_error:
+        update, file = _TOOLS[facts.os.package_tool]
+        what = f"{node} cannot download {check.subject}."
+        advice = _DOWNLOAD_ADVICE.format(update=update, file=file)
+    else:
+        what = f"{node} cannot install {check.subject}."
+        advice = f"If a package is missing: {advice_for(facts.os, check.use)}"
+    remedy = Remedy(f"correct this error of {facts.os.package_tool} on {node}", node, manual=advice)
     return Finding(
-        Severity.ERROR,
-        PACKAGE_UNAVAILABLE,
-        f"{node} cannot install {check.subject} from its repositories.",
-        node=node,
-        evidence=evidence,
-        remedies=(Remedy(f"add the repository on {node}", node, manual=advice_for(facts.os, check.use)),),
+        Severity.ERROR, PACKAGE_UNAVAILABLE, what, node=node, why=check.reason, evidence=evidence, remedies=(remedy,)
     )
 
 
@@ -111,6 +171,9 @@ def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
         for check in node_facts.package_checks or ():
             if not check.can_install:
                 yield unavailable(node_facts, check)
+            if check.lock:
+                what = f"Another program is changing packages on {node}. The installation will wait for it."
+                yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock)
             for repository in check.disabled_repositories:
                 what = f"The repository {repository} is disabled on {node}. The installation will enable it."
                 yield Finding(Severity.INFO, "repository-disabled", what, node=node)

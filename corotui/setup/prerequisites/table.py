@@ -44,7 +44,7 @@ def _service(facts: NodeFacts) -> str:
 def _packages(facts: NodeFacts) -> str | None:
     if facts.package_checks is None:
         return "" if facts.corosync.version else None
-    return "offered" if facts.package_checks else ""
+    return "downloaded" if facts.package_checks else ""
 
 
 def _disks(facts: NodeFacts) -> str | None:
@@ -59,15 +59,6 @@ def _clock(facts: NodeFacts) -> str | None:
 
 def _ports(facts: NodeFacts) -> str | None:
     return "" if "ss" in facts.commands and not facts.hung else None
-
-
-def _firewall(facts: NodeFacts) -> str | None:
-    if not facts.root or facts.hung:
-        return None
-    if any(firewall.active is None or not firewall.is_whole for firewall in facts.firewalls):
-        return None
-    # Only the probe shows whether the rules pass the chosen links, so the word is not "open".
-    return next((firewall.tool for firewall in facts.firewalls if firewall.active), "none")
 
 
 _SYSTEM_CODES = {TOOL_HUNG: "tool hung", OUTPUT_TOO_LARGE: "cut off", "selinux-enforcing": ""}
@@ -87,7 +78,12 @@ _SERVICE_CODES = {
     "corosync-runs-twice": "runs twice",
     "log-directory-missing": "no log dir",
 }
-_PACKAGE_CODES = {"package-unavailable": "missing", "signed-packages-only": "only signed", "repository-disabled": ""}
+_PACKAGE_CODES = {
+    "package-unavailable": "failed",
+    "package-lock-held": "locked",
+    "signed-packages-only": "only signed",
+    "repository-disabled": "",
+}
 PACKAGES = "packages"
 PREREQUISITES = (
     Prerequisite("system", _system, _SYSTEM_CODES),
@@ -98,6 +94,5 @@ PREREQUISITES = (
     Prerequisite("disk space", _disks, {"disk-room": "low", "disk-read-only": "read-only"}),
     Prerequisite("clock", _clock, {"clock-offset": "wrong", "clock-not-synchronised": "", "operator-clock": ""}),
     Prerequisite("UDP ports", _ports, {"port-in-use": "in use"}),
-    Prerequisite("firewall", _firewall, {"host-firewall": "closed"}),
 )
 PREREQUISITE_CODES = frozenset(code for check in PREREQUISITES for code in check.codes)

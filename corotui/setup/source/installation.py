@@ -18,9 +18,9 @@ from corotui.cluster.text import lines_of, one_line
 from corotui.conf.constants import CONF_DIR, STATE_DIR
 from corotui.directory.directory import Directory
 from corotui.directory.files import make_folder, read_optional, replace_file
+from corotui.error_lines import error_summary
 from corotui.errors import CommandError, CorotuiError, FileError, UntrustedFileError, WorkError
 from corotui.setup.prerequisites.distributions import advice_for
-from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.prerequisites.rpm_repositories import enable_repositories
 from corotui.setup.source.package_managers import (
     FOLDER,

@@ -324,11 +324,14 @@ async def run_detached(shell: Shell, text: str) -> None:
 
 
 async def _run(shell: Shell, text: str) -> None:
-    # Use a unique directory, because an earlier run that lost its connection may still be active.
-    line = detached_command(text, f"{FOLDER}/run/{secrets.token_hex(4)}")
-    async with shell.stream(line, privileged=True, timeout=TRANSACTION_TIMEOUT) as output:
+    async with shell.stream(detached(text), privileged=True, timeout=TRANSACTION_TIMEOUT) as output:
         async for _ in output:
             pass
+
+
+def detached(text: str) -> str:
+    """Return `detached_command` with a new directory. An earlier run that lost its connection may still be active."""
+    return detached_command(text, f"{FOLDER}/run/{secrets.token_hex(4)}")
 
 
 def detached_command(text: str, folder: str) -> str:

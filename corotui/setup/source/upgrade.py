@@ -15,8 +15,8 @@ from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import lines_of, one_line
+from corotui.error_lines import error_summary
 from corotui.errors import CommandError, RefusedError, WorkError
-from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.source.build_plan import PlatformPlan, plan_from_facts
 from corotui.setup.source.installation import COMPLETE_INSTALLATION, SENT
 from corotui.setup.source.package_managers import FOLDER, TRANSACTION_TIMEOUT, Apt, rpm_manager, run_detached

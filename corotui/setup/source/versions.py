@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.version import Version, version_or_none
+from corotui.error_lines import error_summary
 from corotui.errors import RefusedError, WorkError
-from corotui.setup.prerequisites.package_errors import error_summary
 from corotui.setup.prerequisites.packages import update_apt
 from corotui.setup.source.build_plan import upstream_version
 from corotui.setup.source.package_managers import TRANSACTION_TIMEOUT, rpm_manager

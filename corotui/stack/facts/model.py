@@ -6,7 +6,7 @@ These types hold only data; higher layers interpret it. Text that the parsers do
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
 from enum import StrEnum
 from functools import lru_cache
@@ -336,7 +336,7 @@ class PackageUse(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PackageCheck:
-    """The result of an installation that the node's package manager ran as a dry run."""
+    """The result of an installation that the node's package manager ran only as far as the download."""
 
     use: PackageUse
     subject: str
@@ -347,6 +347,10 @@ class PackageCheck:
     """The package manager's error."""
     disabled_repositories: tuple[str, ...] = ()
     """The IDs of the repositories that the installation needs, and has to enable."""
+    is_download_error: bool = False
+    """True if a repository or a package could not be fetched."""
+    lock: str = ""
+    """The package manager's sentence about another program that holds its lock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -436,6 +440,11 @@ class NodeFacts:
             for address in interface.addresses
             if not address.ip.is_loopback
         )
+
+    def with_only(self, ips: Collection[IpAddress | None]) -> NodeFacts:
+        """Return the facts without the other addresses, and without the interfaces that have none of these."""
+        own = [replace(interface, addresses=(address,)) for interface, address in self.addresses() if address.ip in ips]
+        return replace(self, interfaces=tuple(own))
 
     def routable_addresses(self) -> tuple[tuple[Interface, Address], ...]:
         """Return (interface, address) for each address that is neither link-local nor on a loopback interface."""

@@ -6,7 +6,7 @@ ETC=/etc SYS=/sys
 programs="pacemakerd corosync-cmapctl corosync-cfgtool corosync-quorumtool corosync-keygen corosync-objctl gcc cc make autoconf \
     automake libtool pkg-config groff rpmbuild rpm dpkg-deb apt-get dnf yum zypper curl wget tar gzip xz git \
     sha256sum python3 perl nft iptables firewall-cmd ufw chronyc timedatectl systemctl ip ss ifconfig createrepo_c \
-    createrepo cpio dpkg-buildpackage systemd-run runuser tcpdump ping"
+    createrepo cpio dpkg-buildpackage systemd-run runuser tcpdump ping pcs crm"
 packages="corosync corosynclib libcorosync4 corosync-libs libknet1 libqb0 libqb100 libqb libknet1-crypto-nss-plugin \
     libknet1-crypto-openssl-plugin pacemaker pcs crmsh chrony ntp libc6-dev glibc-devel build-essential gcc make \
     pkg-config pkgconf pkgconf-pkg-config pkgconfig groff groff-full rpm rpm-build createrepo-c createrepo_c libtool \

@@ -194,7 +194,7 @@ def _with_whole_log_lines(blocks: Iterator[TextBlock]) -> Iterator[TextBlock]:
             complete = held._replace(data=held.data + carried) if carried else held
             held = TextBlock(block.number + carried.count(b"\n"), block.data[end:])
             yield complete
-    except Exception:
+    except Exception:  # each decompressor has errors of its own
         yield held  # the lines before a damaged spot are still useful
         raise
     yield held

@@ -177,7 +177,7 @@ class FileWalk:
             while member := source.next_member(archive):
                 self._budget.add_member()
                 # tarfile keeps every header, which takes about 1 GB for an archive at the limit.
-                archive.members.clear()  # type: ignore[attr-defined]
+                archive.members.clear()  # type: ignore[attr-defined]  # the stubs lack this attribute
                 inner = _member_place(place, member.name, member.mtime)
                 if member.issym():
                     yield SymbolicLink(inner, member.linkname)

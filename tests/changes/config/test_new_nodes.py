@@ -48,7 +48,7 @@ def cib(resources: str = "", nodes: str = "") -> str:
 
 def device(name: str, **options: str) -> str:
     pairs = "".join(f'<nvpair id="{key}" name="{key}" value="{value}"/>' for key, value in options.items())
-    return f'<primitive id="{name}" class="stonith" type="fence_x"><instance_attributes>{pairs}</instance_attributes></primitive>'  # noqa: E501
+    return f'<primitive id="{name}" class="stonith" type="fence_x"><instance_attributes>{pairs}</instance_attributes></primitive>'  # noqa: E501 - one XML element
 
 
 class Growing:

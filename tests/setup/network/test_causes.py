@@ -169,12 +169,16 @@ def filtering(*nodes: int, rules: str, policy: str = "accept") -> dict[str, Node
         ("tcp dport 22 accept", "drop", "host-firewall"),
         ("udp dport 5406 drop", "accept", "unknown"),
         ("ct state established accept", "drop", "unknown"),  # both nodes' packets count as replies
-        ("ip saddr @banned drop", "accept", "unknown"),  # the set's contents are unknown
     ],
 )
-def test_firewall_is_blamed_only_if_it_definitely_drops_packets(rules: str, policy: str, owner: str) -> None:
+def test_firewall_is_blamed_only_if_it_can_drop_the_packets(rules: str, policy: str, owner: str) -> None:
     found = diagnose(simulate(3, into(2)), filtering(2, rules=rules, policy=policy))
     assert found == [f"blocked into 2 on 0: {owner}"]
+
+
+def test_rule_with_an_unknown_set_is_a_likely_cause_and_never_a_certain_one() -> None:
+    (cause,) = find_causes(simulate(3, into(2)), filtering(2, rules="ip saddr @banned drop"))
+    assert (cause.owner.value, cause.is_certain) == ("host-firewall", False)
 
 
 def test_fully_blocked_link_is_attributed_to_the_firewall_of_each_node() -> None:

@@ -483,3 +483,13 @@ def test_proposed_bindnetaddr_makes_corosync_bind_to_the_link_address_on_every_n
 def test_addresses_beyond_limit_are_not_proposed() -> None:
     addresses = " ".join(f"10.{number // 256}.{number % 256}.1/24" for number in range(2 * MAX_ADDRESSES))
     assert len(propose_links(build_nodes(1, f"eth0 {addresses}"))) == MAX_ADDRESSES
+
+
+def test_single_addresses_with_a_route_are_recommended_before_the_public_network() -> None:
+    nodes = {}
+    for number in (1, 2, 3):
+        interfaces = (interface("eth0", f"203.0.113.{number}/24"), interface("eth1", f"10.1.0.{number}/32"))
+        routes = parse_routes("default via 203.0.113.254 dev eth0\n10.1.0.0/24 dev eth1 scope link\n")
+        nodes[f"n{number}"] = replace(facts(f"n{number}"), interfaces=interfaces, routes=routes)
+    recommended = [str(link.network) for link in propose_links(nodes) if link.recommended]
+    assert recommended == ["10.1.0.0/24", "203.0.113.0/24"]

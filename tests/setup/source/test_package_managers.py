@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.setup.prerequisites.package_errors import error_summary
+from corotui.error_lines import error_summary
 from corotui.setup.prerequisites.rpm_repositories import OPTIONS
 from corotui.setup.source import package_managers
 from corotui.setup.source.package_managers import (

@@ -252,7 +252,7 @@ def interrupt(
 
     Return the exit code and the events. `words` selects another command with its arguments.
     """
-    return _apply(path, when, lambda process: process.send_signal(number), words)
+    return disturb(path, when, lambda process: process.send_signal(number), words)
 
 
 def hinder(
@@ -267,15 +267,16 @@ def hinder(
         finally:
             process.send_signal(signal.SIGCONT)
 
-    return _apply(path, when, hold, ("apply", str(path), *options))
+    return disturb(path, when, hold, ("apply", str(path), *options))
 
 
-def _apply(
+def disturb(
     path: Path,
     when: Callable[[dict[str, Any]], bool],
     operation: Callable[[subprocess.Popen[str]], object],
     words: Sequence[str] = (),
 ) -> tuple[int, list[dict[str, Any]]]:
+    """Like `interrupt`, but call `operation` with the process."""
     with subprocess.Popen(
         [sys.executable, "-m", "corotui", *(words or ("apply", str(path))), "--yes", "--json"],
         stdout=subprocess.PIPE,

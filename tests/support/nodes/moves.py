@@ -127,7 +127,7 @@ class Site:
             return [re.sub(r"(.*)=ADDRESS", lambda found: f"{found[1]}={self.moved[found[1]]}", word) for word in words]
         if words[1:3] == ["member", "remove"]:
             return [*words, "--yes"] if self.gone.intersection(words) else []
-        return [*words, "--yes"] if words[1] in ("apply", "pull") else []
+        return [*words, "--yes"] if words[1] in ("apply", "pull", "recover") else []
 
 
 def _one_readdressed(site: Site) -> None:

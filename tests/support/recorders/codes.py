@@ -15,7 +15,7 @@ import json
 import lzma
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
 from pathlib import Path
@@ -29,7 +29,9 @@ from corotui.changes.config.plan.new_nodes import plan_additions
 from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.config.plan.upgrade import make_upgrade_plan
-from corotui.cluster.finding import Finding
+from corotui.cluster.finding import Finding, by_severity
+from corotui.cluster.model import Install
+from corotui.conf.constants import BASE_PORT
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.report import Bundle, read_document, write_document
 from corotui.diagnosis.resets.consequences import StackRisk
@@ -43,14 +45,24 @@ from corotui.monitor.qdevice import find_qdevice_faults
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites import firewalls
 from corotui.setup.prerequisites.bonds import bond_findings
+from corotui.stack.facts.model import NodeFacts
 
 Call = tuple[str, dict[str, Any]]
 """The name of a check, and its arguments."""
 
+
+def prerequisite_findings(
+    facts: Mapping[str, NodeFacts], install: Install, ports: Sequence[int] = (BASE_PORT,), transport: str = ""
+) -> tuple[Finding, ...]:
+    """Return what `check` finds before it knows the links. It reports the firewalls in the Network step."""
+    return by_severity([*prerequisites.findings(facts, install, ports), *firewalls.findings(facts, ports, transport)])
+
+
 CHECKS: dict[str, Callable[..., Any]] = {
     "doctor": diagnose,
-    "prerequisites": prerequisites.findings,
+    "prerequisites": prerequisite_findings,
     "network": network.findings,
     "probe": report_probe,
     "status": merge_views,

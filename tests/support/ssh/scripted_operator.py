@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 
-from corotui.ssh.prompts import Secret, SudoAnswer, UnknownKey
+from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey
 
 
 class Operator:
@@ -22,6 +22,7 @@ class Operator:
         passphrases: Iterable[str | None] = (),
         sudo_passwords: Iterable[str | None] = (),
         shares_sudo: bool = True,
+        shares_login: bool = False,
     ) -> None:
         """`shares_sudo` allows a sudo password to be used on the other nodes that the prompt lists."""
         self._host_keys = host_keys
@@ -29,6 +30,7 @@ class Operator:
         self._passphrases = list(passphrases)
         self._sudo_passwords = list(sudo_passwords)
         self._shares_sudo = shares_sudo
+        self._shares_login = shares_login
         self.asked: list[tuple[str, ...]] = []
         self.max_concurrent = 0
         self._open = 0
@@ -44,18 +46,24 @@ class Operator:
         await self._record("password", node, prompt)
         return _next(self._passwords)
 
+    async def shared_password(self, node: str, prompt: str, others: Sequence[str]) -> SharedPassword | None:
+        password = await self.password(node, prompt)
+        if password is None:
+            return None
+        return SharedPassword(password, (node, *others) if self._shares_login else (node,))
+
     async def passphrase(self, path: str) -> Secret | None:
         await self._record("passphrase", path)
         return _next(self._passphrases)
 
     async def sudo_password(
         self, node: str, user: str, others: Sequence[str], *, is_retry: bool = False
-    ) -> SudoAnswer | None:
+    ) -> SharedPassword | None:
         await self._record("sudo", node, user, *others)
         password = _next(self._sudo_passwords)
         if password is None:
             return None
-        return SudoAnswer(password, (node, *others) if self._shares_sudo else (node,))
+        return SharedPassword(password, (node, *others) if self._shares_sudo else (node,))
 
     async def _record(self, *question: str) -> None:
         self.asked.append(question)

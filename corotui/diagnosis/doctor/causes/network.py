@@ -531,11 +531,7 @@ def _blocking_rules(context: DiagnosisContext, links: Iterable[LinkEnds]) -> dic
 
 def _with_one_link(context: DiagnosisContext, node: NodeEvidence, link: int) -> NodeFacts:
     """Return the node's facts with all addresses removed except its address on the link."""
-    ip = context.expected_address(node.name, link)
-    own = [
-        replace(interface, addresses=(address,)) for interface, address in node.facts.addresses() if address.ip == ip
-    ]
-    return replace(node.facts, interfaces=tuple(own))
+    return node.facts.with_only([context.expected_address(node.name, link)])
 
 
 def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iterator[Finding]:

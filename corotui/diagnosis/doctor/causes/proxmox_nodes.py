@@ -95,7 +95,7 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         why = "Without its certificate, the web interface and migrations do not work for this node."
         if node.facts.pmxcfs is not None and node.facts.pmxcfs.has_outdated_host_key:
             what = f"/etc/pve has an old SSH host key for {node.name}, as after a join that did not finish."
-            why = "The other nodes cannot log in to this node, so migrations and consoles do not work."
+            why = "Migrations and consoles verify the node with that key, so they will probably fail."
             evidence = Evidence("this is not the node's RSA key", node.name, "/etc/pve/local/ssh_known_hosts")
         remedy = Remedy(f"update the certificate and the keys of {node.name}", node.name, _FINISH_JOIN)
         yield Finding(Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,))

@@ -1,0 +1,53 @@
+"""Selects the lines that say why a program has failed. Its last lines often come from a cleanup."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from corotui.patterns import regex
+
+_REASON = regex(r"(?:E:|Error|ERROR|Problem|No space|Failed to|(?:[\w./-]+: )?(?:fatal )?(?:error|fatal)\b)")
+"""The beginning of a line in which a package manager or another program reports a failure."""
+_DETAILS = (
+    "Depends:",
+    "Breaks",
+    "Conflicts",
+    "nothing provides",
+    "o space left",
+    "is not signed",
+    "No match for",
+    "No provider of",
+)
+"""The words of a missing dependency or a rejected package. Such a line says more than the error that follows it."""
+_MAX_LINES = 4
+_MAX_CHARACTERS = 500
+_SAME_WORDS = 4  # apt repeats "E: Failed to fetch" for each file
+
+
+def error_summary(text: str) -> str:
+    """Return the first error lines of a program's output, or else its last lines. No line is cut at its beginning."""
+    lines = [line.strip() for line in text.split("\n") if line.strip()]
+    chosen = _error_lines(lines)[:_MAX_LINES] or _last_lines(lines)
+    summary = " | ".join(chosen)
+    if len(summary) > _MAX_CHARACTERS:
+        summary = f"{summary[:_MAX_CHARACTERS].rsplit(maxsplit=1)[0]} …"
+    return summary or "the program printed no reason."
+
+
+def _error_lines(lines: Sequence[str]) -> list[str]:
+    details = [line for line in lines if any(phrase in line for phrase in _DETAILS)]
+    reasons: dict[tuple[str, ...], str] = {}
+    for line, following in zip(lines, (*lines[1:], ""), strict=False):
+        if not _REASON.match(line):
+            continue
+        if line.endswith(":") and following not in details:  # dpkg gives the reason on the next line
+            line = f"{line} {following}".rstrip()
+        reasons.setdefault(tuple(line.split()[:_SAME_WORDS]), line)
+    return list(dict.fromkeys((*details, *reasons.values())))
+
+
+def _last_lines(lines: Sequence[str]) -> list[str]:
+    chosen = list(lines[-_MAX_LINES:])
+    while len(chosen) > 1 and sum(map(len, chosen)) > _MAX_CHARACTERS:
+        del chosen[0]
+    return chosen
