@@ -49,13 +49,13 @@ from corotui.monitor.qdevice import find_qdevice_faults
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import Observations, PairObservation
-from corotui.setup.prerequisites import checks as prerequisites
 from corotui.setup.prerequisites.bonds import bond_findings
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.stack.facts.model import NodeFacts, from_json
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.simulation import Simulation
+from tests.support.recorders.codes import prerequisite_findings
 
 Json = dict[str, Any]
 
@@ -103,7 +103,7 @@ def _review_findings(given: Json) -> Iterable[Any]:
 
 
 _CHECKS: dict[str, Callable[[Json], Iterable[Any]]] = {
-    "prerequisites": lambda given: _call(prerequisites.findings, given),
+    "prerequisites": lambda given: _call(prerequisite_findings, given),
     "network": lambda given: _call(network.findings, given),
     "probe": lambda given: _call(report_probe, given).findings,
     "status": lambda given: _call(merge_views, given).findings,

@@ -245,7 +245,7 @@ def with_chain(*rules):
 
 
 def test_rule_that_may_drop_packets_is_the_cause_if_the_probe_loses_them():
-    state = probed(with_chain("udp sport 53 accept"), into(2))
+    state = probed(with_chain("udp sport 53 accept"), into(3))
     (cause,) = step_status(state, Step.NETWORK).blockers
     assert (cause.code, cause.node, cause.certain) == ("host-firewall", "node3", False)
     assert [item.code for item in state.findings if item.cause == cause.key] == ["udp-blocked"]

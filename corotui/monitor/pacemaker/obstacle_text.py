@@ -61,7 +61,8 @@ _ADVICE = {
     ObstacleKind.ACTIVE_TWICE: "Stop one instance by hand, then clean up the resource.",
     ObstacleKind.REPLICA: "Add a node, or lower the number of replicas.",
     ObstacleKind.BLOCKED: "Run `crm_simulate --live-check --run` on a node.",
-    ObstacleKind.NO_FENCE_DEVICE: "Run `corotui fencing add` to set up fence devices.",
+    ObstacleKind.NO_FENCE_DEVICE: "Run `corotui fencing add` to set up fence devices. For a trial without them, see "
+    "`corotui man first-cluster`.",
     ObstacleKind.TICKET: "If no other site holds the ticket, grant it with booth or `crm_ticket`.",
     ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` lists attributes.",
     ObstacleKind.HEALTH: "Fix what the health agent reports, or delete the attribute with `attrd_updater --delete`.",
