@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import argparse
 import json
+import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -24,7 +26,8 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from tests.support.cases.proxmox_recordings import record_situation
-from tests.support.nodes.cli_runner import on_all
+from tests.support.nodes.cli_runner import disturb, on_all, step
+from tests.support.nodes.moves import BREAK_QUERIES, REPAIR_QUERIES
 from tests.support.nodes.proxmox_site import BLOCK_COROSYNC, GUESTS, ProxmoxSite
 from tests.support.nodes.quorum_watch import QuorumWatch
 from tests.support.nodes.ring_setup import CONF, wait_for_members
@@ -81,6 +84,25 @@ def _unfinished_join(site: ProxmoxSite, *, keeps_certificate: bool) -> None:
         site.on("node1", "cd /etc/pve/nodes; mv node3/qemu-server/*.conf node1/qemu-server; rm -r node3")
     site.on("node3", BLOCK_COROSYNC)
     site.pvecm_add("node3", seconds=25)
+
+
+def _disturbed_join(site: ProxmoxSite, *, failure: str, repair: str) -> None:
+    """Something fails on a member just before corotui runs `pvecm add` on the new node."""
+    _reinstalled(site)
+    wait_for_members(site.practice, _TWO)
+    assert site.follow()
+    site.steps.clear()
+    site.gone.clear()
+
+    def fail(process: subprocess.Popen[str]) -> None:
+        process.send_signal(signal.SIGSTOP)
+        site.on("node1", failure)
+        process.send_signal(signal.SIGCONT)
+
+    words = ("member", "add", str(site.directory), f"node3={site.host('node3')}", "--accept-new-host-keys")
+    code, events = disturb(site.directory, step("fix", "done", "node1"), fail, words)
+    site.note(f"{events[-1]}\n[{code}]")
+    site.on("node1", repair)
 
 
 def _standalone(site: ProxmoxSite) -> None:
@@ -148,6 +170,12 @@ SITUATIONS = {
     "reinstalled": Situation(_reinstalled, adds_node_again=True),
     "unfinished-join": Situation(partial(_unfinished_join, keeps_certificate=False)),
     "unfinished-rejoin": Situation(partial(_unfinished_join, keeps_certificate=True)),
+    "join-with-failing-queries": Situation(
+        partial(_disturbed_join, failure=BREAK_QUERIES, repair=REPAIR_QUERIES), adds_node_again=True
+    ),
+    "join-with-failing-member": Situation(
+        partial(_disturbed_join, failure="systemctl stop pve-cluster", repair="true"), adds_node_again=True
+    ),
     "standalone": Situation(_standalone),
     "join-with-guests": Situation(_standalone_with_new_guest, adds_node_again=True),
     "quorum-device": Situation(_new_qnetd_certificates),
@@ -166,7 +194,8 @@ def run(site: ProxmoxSite, name: str, folder: Path | None, result: dict[str, obj
     majority = list(_TWO) if situation.has_quorum else []
     with QuorumWatch(site.practice, majority or ["node1"]) as watch:
         is_healthy = site.follow()
-        if is_healthy and situation.adds_node_again:
+        is_listed = "node3" in (site.directory / "cluster.toml").read_text() and "node3" not in site.gone
+        if is_healthy and situation.adds_node_again and not is_listed:
             _add_again(site)
             is_healthy = site.follow()
     result["healthy"] = is_healthy

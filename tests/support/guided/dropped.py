@@ -12,6 +12,7 @@ from pathlib import Path
 import corotui
 from corotui.directory.directory import Directory
 from tests.support.guided.screen import LostError, SetupScreen
+from tests.support.nodes.console_driver import PROMPT
 from tests.support.ssh.sshd import USER, Sshd
 from tests.support.terminal import Terminal
 
@@ -69,10 +70,11 @@ def set_up_with_drops(sshd: Sshd, path: Path, moments: Mapping[str, float]) -> t
         while not (screen.is_finished and screen.shows("3 of 3 members|2 of 2 members")):
             if time.monotonic() > deadline:
                 raise LostError(f"The set-up stands at\n{screen.ui.screen.text}")
-            screen.ui.read(lambda: False, 1.0)  # an unexpected prompt accepts keys only after a pause
-            if "y yes" in screen.buttons:
+            screen.ui.read(lambda: False, 1.0)
+            if " y " in screen.buttons:
                 phase = "rollout" if screen.step == "Rollout" else "install"
                 approved.append(phase)
+                screen.wait("a prompt that accepts keys", lambda screen=screen: PROMPT in screen.buttons)
                 screen.ui.press("y")
                 screen.wait("that the plan was approved", lambda screen=screen: not screen.buttons)
             elif screen.offer and "◐" not in screen.lines[2] and not screen.is_finished:

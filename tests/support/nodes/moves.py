@@ -27,6 +27,8 @@ ssh-keygen -A >/dev/null
 systemctl restart ssh
 """
 _MAX_ROUNDS = 9
+BREAK_QUERIES = "for tool in cmapctl quorumtool; do mount --bind /bin/false /usr/sbin/corosync-$tool; done"
+REPAIR_QUERIES = "umount /usr/sbin/corosync-cmapctl /usr/sbin/corosync-quorumtool"
 
 
 @dataclass

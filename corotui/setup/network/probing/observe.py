@@ -52,8 +52,8 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript, read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 
-SENDING_SECONDS = 0.8
-"""The number of seconds for which the nodes send the probe packets that are counted."""
+_GAP = 0.0006  # seconds between two packets of a node, unless the probe would then take longer than this:
+_MAX_SENDING = 0.8  # seconds
 _MAX_PACKETS = 250  # per peer and path
 _MIN_PACKETS = 100
 _BUDGET = 4000  # total packets per node, unless that leaves fewer than _MIN_PACKETS per peer
@@ -90,7 +90,7 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
     count = max(_MIN_PACKETS, min(_MAX_PACKETS, _BUDGET // flows))
     yield f"set nonce {nonce}"
     yield f"set count {count}"
-    yield f"set gap {SENDING_SECONDS / (count * flows):.7f}"
+    yield f"set gap {min(_GAP, _MAX_SENDING / (count * flows)):.7f}"
     if qnetd is not None:
         yield f"set qnetd {qnetd.host}"
         yield f"set qnetd-port {qnetd.port}"
