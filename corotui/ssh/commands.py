@@ -73,6 +73,7 @@ _KILL_TIMEOUT = 20.0  # seconds; if the kill fails, the timeout on the node term
 _SESSION_END = 3.0  # seconds for a session's command to exit after its stdin is closed
 _LAST_LINES = 20  # lines of output included in a CommandError
 _MAX_LINE = 8192  # bytes
+_SUDO_REFUSAL = regex("sudo|Sorry, ")  # sudo names itself or sudoers, except in "Sorry, user NAME may not run ..."
 _LINE_OVERHEAD = 32  # extra bytes counted per line, so that a flood of empty lines also reaches the limit
 
 
@@ -590,42 +591,47 @@ class CommandShell(ABC):
             return connection_lost(self.node, error)
         if answers:
             self._prompts.sudo_refused(self.node, self.user, answers[-1])
+        elif command.startup_output.strip() and not _SUDO_REFUSAL.search(bounded_text(bytes(command.startup_output))):
+            return self._login_error(command)
         return self._start_error(command)
 
     def _start_error(self, command: CommandRun) -> CorotuiError:
         """Return the error for a command that did not start, including the output of the login shell or sudo."""
-        is_sudo = command.privileged and self._sudo and command.process is not None
-        # sudo prints its reason first and may then quote the entire command. A login shell prints its reason last.
-        printed = bounded_text(bytes(command.startup_output))
-        output = one_line(printed if is_sudo else last_part(printed, 300), limit=300).strip() or "no output"
-        if is_sudo and not printed.strip():  # sudo always gives a reason, so the node may have lost its power
+        if not (command.privileged and self._sudo and command.process is not None):
+            return self._login_error(command)
+        # sudo prints its reason first and may then quote the entire command.
+        output = one_line(bounded_text(bytes(command.startup_output)), limit=300).strip()
+        if not output:  # sudo always gives a reason, so the node may have lost its power
             return NodeUnreachableError(
                 "the node did not start the command, and printed nothing",
                 node=self.node,
                 stage="run",
                 next_step="Check that the node is running, and that `sudo true` does not hang there.",
             )
-        if is_sudo:
-            terminal = f"add `Defaults:{self.user} !requiretty` with visudo on {self.node}"
-            if "must have a tty" in output:  # sudo runs with LC_ALL=C
-                next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
-            else:
-                next_step = (
-                    f"Check the password. sudoers must allow `sh`, as with `{self.user} ALL=(root) /bin/sh`. If sudo "
-                    f"demands a terminal, {terminal}. Alternatively, log in as root."
-                )
-            what = f"sudo refused to run `sh` for {self.user}: {output}"
-            return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)
+        terminal = f"add `Defaults:{self.user} !requiretty` with visudo on {self.node}"
+        if "must have a tty" in output:  # sudo runs with LC_ALL=C
+            next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
+        else:
+            next_step = (
+                f"Check the password. sudoers must allow `sh`, as with `{self.user} ALL=(root) /bin/sh`. If sudo "
+                f"demands a terminal, {terminal}. Alternatively, log in as root."
+            )
+        what = f"sudo refused to run `sh` for {self.user}: {output}"
+        return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)
+
+    def _login_error(self, command: CommandRun) -> NodeUnreachableError:
+        """Return the error for a command that sshd or the login shell did not start. Both print their reason last."""
+        printed = bounded_text(bytes(command.startup_output))
+        output = one_line(last_part(printed, 300), limit=300).strip() or "no output"
+        what = "the node did not open an ssh session"
+        next_step = "Check that you can run commands on the node with ssh, or use another user."
         if command.process:
             what = f"the login shell of {self.user} did not run the command"
-        else:
-            what = "the node did not open an ssh session"
-        return NodeUnreachableError(
-            f"{what}: {output}",
-            node=self.node,
-            stage="run",
-            next_step="Check that you can run commands on the node with ssh, or use another user.",
-        )
+            next_step = (
+                f"Log in with ssh as {self.user}, and do what the login asks for. If `echo $SHELL` shows csh or tcsh, "
+                "which corotui cannot use, run `chsh -s /bin/bash`. Alternatively, use another user."
+            )
+        return NodeUnreachableError(f"{what}: {output}", node=self.node, stage="run", next_step=next_step)
 
 
 class CommandSession:

@@ -116,6 +116,21 @@ async def test_command_that_does_not_start_reports_the_cause(
         await node().run("true", privileged=True)
 
 
+@pytest.mark.parametrize(
+    ("printed", "stage"),
+    [
+        (b"WARNING: Your password has expired.\nPassword change required but no TTY available.\n", "run"),
+        (b"Unmatched '''.\n", "run"),
+        (b"eva is not in the sudoers file.\n", "sudo"),
+        (b"Sorry, user eva is not allowed to execute '/bin/sh' as root on node1.\n", "sudo"),
+    ],
+)
+async def test_sudo_is_blamed_only_for_its_own_refusal(printed: bytes, stage: str) -> None:
+    with pytest.raises(NodeUnreachableError) as raised:
+        await Node(printed).run("true", privileged=True)
+    assert raised.value.stage == stage
+
+
 async def test_node_that_falls_silent_is_not_blamed_on_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ssh.commands.START_TIMEOUT", 0.1)
     with pytest.raises(NodeUnreachableError) as raised:

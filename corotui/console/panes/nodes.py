@@ -26,7 +26,7 @@ from corotui.workflow.step_status import step_status
 _CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
     Connection.CONNECTED: ("up", "connected"),
-    Connection.FAILED: ("failed", "unreachable"),
+    Connection.FAILED: ("failed", "no access"),
     Connection.LOST: ("failed", "lost"),
     Connection.UNKNOWN: ("todo", "not connected"),
 }

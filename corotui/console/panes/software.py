@@ -76,9 +76,12 @@ class SoftwarePane(StepPane):
         failure = state.failed_install
         if failure is None or failure.progress is None or running_work(state):
             return rows
-        lines = [entry.text.expandtabs(4) for entry in self._output(failure.progress) if entry.timestamp <= failure.at]
+        node = failure.error.node
+        entries = [entry for entry in self._output(failure.progress) if entry.timestamp <= failure.at]
+        lines = [entry.text.expandtabs(4) for entry in entries if not node or node in entry.nodes]
         if lines:
-            rows += [BLANK_ROW, Row(context.rule("End of the log")), *context.note(*lines[-_FAILURE_LOG_LINES:])]
+            title = f"End of the log of {node}" if node else "End of the log"
+            rows += [BLANK_ROW, Row(context.rule(title)), *context.note(*lines[-_FAILURE_LOG_LINES:])]
         return rows
 
     def _output(self, progress: Progress) -> list[LogEntry]:

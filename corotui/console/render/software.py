@@ -92,7 +92,8 @@ def _render_verdict(state: WorkflowState, context: RenderContext) -> list[Row]:
     is_checked = all(node.live for node in state.nodes)
     if not is_checked or state.packages_to_install or shown_findings(state):
         return []
-    text = f"corosync is installed on {format_count(len(state.nodes), 'node')}."
+    installed = "corosync and Pacemaker are" if state.cluster.install.pacemaker else "corosync is"
+    text = f"{installed} installed on {format_count(len(state.nodes), 'node')}."
     if state.cluster.install.method is InstallMethod.SOURCE:
         text = f"All nodes have corosync {version_to_build(state.cluster.install)}. Nothing is left to build."
     return context.text(text, first=mark("done"))

@@ -173,15 +173,16 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
     minimum, recommended = limits
     # A total of 0 indicates a pseudo file system that does not report its size.
     if disk.total and disk.free < recommended:
+        advice = "Delete or move unneeded files."
+        if disk.total < recommended:
+            advice = f"The whole file system has only {disk.total / MIB:.0f} MiB. Enlarge it."
         yield Finding(
             Severity.ERROR if disk.free < minimum else Severity.WARNING,
             "disk-room",
             f"{disk.path} on {node} has only {disk.free / MIB:.0f} MiB free; corosync needs {recommended // MIB} MiB.",
             node=node,
             place=disk.path,
-            remedies=(
-                Remedy(f"free up space in {disk.path} on {node}", node, manual="Delete or move unneeded files."),
-            ),
+            remedies=(Remedy(f"free up space in {disk.path} on {node}", node, manual=advice),),
         )
 
 

@@ -25,8 +25,8 @@ _NOT_TESTED = 75  # EX_TEMPFAIL
 _ENABLE = regex(f"corotui: enable ({REPOSITORY_ID})")
 _LOCKED = "corotui: locked "
 _DOWNLOAD_ADVICE = (
-    "Check the node's route, DNS and repositories with `{update}` as root. A proxy must be set in {file}, because "
-    "corotui does not use the variables of a login shell."
+    "If the error is about the network, check the node's route, DNS and repositories with `{update}` as root. A proxy "
+    "must be set in {file}, because corotui does not use the variables of a login shell."
 )
 _TOOLS = {
     "apt": ("apt-get update", "/etc/apt/apt.conf.d/ (Acquire::http::Proxy)"),
@@ -45,19 +45,22 @@ if ! state=$(apt-get -qq check 2>&1 </dev/null); then
     printf '{_LOCKED}%s\\n' "$holder"
 fi
 """
-# The download goes to a directory of its own, so that it needs no lock. apt has verified each file that is moved to its
-# cache. The lists of a new machine are often empty or outdated. Newer ones are temporary, so they change no other run.
+# The download goes to a directory of its own inside apt's cache, so that it needs the same space but no lock. apt has
+# verified each file that is moved up. The lists of a new machine are often empty or outdated. Newer ones are temporary,
+# so they change no other run.
 _APT = """\
 {state}
 eval "$(apt-config shell cache Dir::Cache::archives/d)"
 work=$(mktemp -d /var/tmp/corotui.XXXXXX) || exit {not_tested}
-keep() {{ find "$work/archives" -maxdepth 1 -type f -name '*.deb' -exec mv -t "$cache" {{}} + 2>/dev/null; }}
-trap 'keep; rm -rf "$work"' EXIT
+archives=$cache/${{work##*/}}
+keep() {{ find "$archives" -maxdepth 1 -type f -name '*.deb' -exec mv -t "$cache" {{}} + 2>/dev/null; }}
+trap 'keep; rm -rf "$work" "$archives"' EXIT
 too_slow() {{ echo 'E: The download has not finished within 80 s.'; exit {not_tested}; }}
 trap 'exit 1' HUP INT TERM PIPE
-chmod 755 "$work" && mkdir -p "$work/lists" "$work/cache" "$work/archives/partial" || exit {not_tested}
-find "$cache" -maxdepth 1 -name '*.deb' -exec ln -st "$work/archives" {{}} +
-get() {{ timeout 80 apt-get -q {options} -o Dir::Cache::archives="$work/archives" "$@" 2>&1 </dev/null; }}
+chmod 755 "$work" && mkdir -p "$work/lists" "$work/cache" || exit {not_tested}
+mkdir -p "$archives/partial" 2>&1 && chmod 755 "$archives" || exit {not_downloaded}
+find "$cache" -maxdepth 1 -name '*.deb' -exec ln -st "$archives" {{}} +
+get() {{ timeout 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
 get -y --download-only install {words} >/dev/null && exit
 [ $? = 100 ] || too_slow
 printf 'Dir::State::lists "%s/lists"; Dir::Cache "%s/cache";\\n' "$work" "$work" >"$work/apt.conf"
@@ -158,7 +161,7 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
         advice = _DOWNLOAD_ADVICE.format(update=update, file=file)
     else:
         what = f"{node} cannot install {check.subject}."
-        advice = f"If a package is missing: {advice_for(facts.os, check.use)}"
+        advice = f"Do what the error asks for. If it says that a package is missing: {advice_for(facts.os, check.use)}"
     remedy = Remedy(f"correct this error of {facts.os.package_tool} on {node}", node, manual=advice)
     return Finding(
         Severity.ERROR, PACKAGE_UNAVAILABLE, what, node=node, why=check.reason, evidence=evidence, remedies=(remedy,)

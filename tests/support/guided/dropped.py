@@ -22,7 +22,7 @@ _LIMIT = 900.0  # seconds for one set-up
 _EXEC = ("-c", "import os, sys; os.execvp(sys.argv[1], sys.argv[1:])")
 _STANDS = {
     "checks": "Setup]",
-    "install": "runs this in another process|corosync is installed on|Nothing is left to build",
+    "install": "runs this in another process|(is|are) installed on|Nothing is left to build",
     "rollout": "Rollout to |Overview]|applied on all nodes|nothing to change",
 }
 """What the next console may show: the running work or its result."""
