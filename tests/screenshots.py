@@ -261,6 +261,9 @@ async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     await camera.idle()
     await camera.press("enter")
     await camera.take("fencing")
+    await camera.press("1")
+    await camera.until(lambda state: _troubles(state) == set())
+    await camera.take("first-service")
 
 
 def _is_compiling_corosync(state: WorkflowState) -> bool:

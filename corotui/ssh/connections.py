@@ -14,7 +14,7 @@ from corotui.cluster.events import Connection, EventSink, NodeState, ignore_even
 from corotui.cluster.model import Cluster, Node
 from corotui.errors import AuthenticationError, CorotuiError, NodeUnreachableError, UsageError
 from corotui.ssh.fanout import SharedAttempts, Shells, on_each
-from corotui.ssh.local import LocalShell, is_local
+from corotui.ssh.local import LocalShell, has_own_host_name
 from corotui.ssh.preload import import_connect
 from corotui.ssh.prompts import CachedPrompts, Prompter
 from corotui.ssh.shell import CommandResult, LineSession, Shell
@@ -88,7 +88,7 @@ class Connections:
         while node := self._nodes.get(name):
             try:
                 async with self._attempts.turn(node):
-                    if is_local(node):
+                    if await self._is_local(node):
                         return self._local_shell(node)
                     shell = self._remote_shells.get(node)
                     if shell is None or not shell.connected:
@@ -102,7 +102,7 @@ class Connections:
     def current_shell(self, name: str) -> Shell | CorotuiError:
         """Return the shell of a node without logging in, or the reason why it has none."""
         node = self._nodes[name]
-        if is_local(node):
+        if node.local or node in self._local_shells:
             return self._local_shell(node)
         shell = self._remote_shells.get(node)
         if shell is not None and shell.connected:
@@ -161,6 +161,16 @@ class Connections:
     def _is_current(self, node: Node) -> bool:
         """True if the node has not been removed or changed since the caller obtained it."""
         return self._nodes.get(node.name) == node
+
+    async def _is_local(self, node: Node) -> bool:
+        """True if the node is marked as local, or if a login would only lead to this user on this machine."""
+        if node.local or node in self._local_shells:
+            return True
+        if node in self._remote_shells or not has_own_host_name(node):
+            return False
+        from corotui.ssh.reachability import is_plain_own_login  # slow to import, and rarely needed
+
+        return await is_plain_own_login(node.host, node.ssh, self._files[1])
 
     def _local_shell(self, node: Node) -> Shell:
         """Return the shell for a node that is the local machine."""

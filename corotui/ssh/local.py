@@ -15,16 +15,10 @@ from corotui.ssh.commands import CHUNK, CommandShell, Process
 from corotui.ssh.prompts import CachedPrompts, NonInteractive
 
 
-def is_local(node: Node) -> bool:
-    """True if the node is marked as local, or if a login would only lead to this user on this machine's host name."""
-    if node.local:
-        return True
+def has_own_host_name(node: Node) -> bool:
+    """True if the node's host is this machine's host name. `localhost` may be the end of a tunnel."""
     name = os.uname().nodename.lower()
-    has_own_name = node.host.lower() in (name, name.partition(".")[0]) and node.host.lower() != "localhost"
-    if not has_own_name or node.ssh.jump or node.ssh.port not in (None, 22):
-        return False
-    # Without a user, the ssh configuration may choose one with more privileges.
-    return node.ssh.user == getpass.getuser() or (not node.ssh.user and os.geteuid() == 0)
+    return node.host.lower() in (name, name.partition(".")[0]) and node.host.lower() != "localhost"
 
 
 class LocalShell(CommandShell):

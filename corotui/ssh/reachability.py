@@ -119,6 +119,16 @@ def is_own_login(user: str | None) -> bool:
     return False
 
 
+async def is_plain_own_login(host: str, ssh: Ssh, config: str | None) -> bool:
+    """True if ssh would connect directly to port 22 of this very name, as the user who runs corotui."""
+    try:
+        target = await resolve_target(host, ssh, config)
+    except CorotuiError:
+        return False  # the login reports this error
+    is_direct = not target.jumps and not target.proxy_command and target.port == SSH_PORT
+    return is_direct and target.host.lower() == host.lower() and is_own_login(target.user)
+
+
 async def first_open(routes: Sequence[SshRoute]) -> SshRoute | None:
     """Return the first route whose port accepts a connection, or None. A proxied route cannot be tested, and counts.
 

@@ -52,8 +52,8 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript, read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 
-_GAP = 0.0006  # seconds between two packets of a node, unless the probe would then take longer than this:
-_MAX_SENDING = 0.8  # seconds
+_GAP = 0.0006  # seconds between two packets of a node
+_MAX_SENDING = 0.8  # seconds; many peers shorten the gap
 _MAX_PACKETS = 250  # per peer and path
 _MIN_PACKETS = 100
 _BUDGET = 4000  # total packets per node, unless that leaves fewer than _MIN_PACKETS per peer
