@@ -164,11 +164,12 @@ from corotui.cli.session import stop_on_signals
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
 from corotui.ssh.prompts import CachedPrompts
+from corotui.workflow.state_store import StateStore
 
 async def main():
     out = Output(json=False)
     prompts = CachedPrompts(TerminalPrompter(out))
-    with stop_on_signals(lambda: None, out):
+    with stop_on_signals(StateStore(), out):
         questions = [prompts.code(node, "Code:") for node in ("node1", "node2")]
         key = prompts.host_key("node3", "10.0.0.3", 22, "ssh-ed25519", "SHA256:abc")
         print(await asyncio.gather(*questions, key))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import shutil
@@ -36,6 +35,7 @@ from corotui.monitor.qdevice import find_qdevice_faults
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.workflow import earlier_files
 from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.state_store import StateStore
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.qdevice_outputs import NAMES, qdevice_reports
@@ -121,12 +121,12 @@ def test_empty_plan_is_reported_in_text_and_json(capsys: pytest.CaptureFixture[s
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
 async def test_signal_requests_a_graceful_stop_instead_of_terminating_the_process(number: signal.Signals) -> None:
-    stop_requested = asyncio.Event()
-    with stop_on_signals(stop_requested.set, Output(json=False)) as interrupted:
+    store = StateStore()
+    with stop_on_signals(store, Output(json=False)) as interrupted:
         assert not interrupted()
         os.kill(os.getpid(), number)
         os.kill(os.getpid(), number)
-        await stop_requested.wait()
+        await store.stop_request.wait()
         assert interrupted()
 
 
