@@ -22,6 +22,7 @@ COMMON = (
     "conf",
     "console.render",
     "directory.files",
+    "error_lines",
     "errors",
     "manual",
     "strings",

@@ -267,15 +267,18 @@ def test_corosync_1_4_votequorum_output_is_parsed() -> None:
     assert (found.votes, found.expected_votes, found.total_votes, found.quorum) == (1, 3, 3, 2)
 
 
-def test_stopped_corosync_1_4_node_is_reported_as_not_running() -> None:
-    sections = {
-        "version": OutputSection("Corosync Cluster Engine, version '1.4.10'", 0),
-        "objects": OutputSection("Could not initialize objdb library. Error 6", 1),
-        "cfgtool": OutputSection("Printing ring status.\nCould not initialize corosync configuration API error 6", 1),
-        "quorumtool": OutputSection("Cannot connect to quorum service, is it loaded?", 0),
-    }
+@pytest.mark.parametrize(
+    ("answer", "is_running", "reason"),
+    [
+        ("corosync is not running as root, so the tool was skipped (CS_ERR_LIBRARY)", False, ErrorReason.NOT_RUNNING),
+        ("Could not initialize objdb library. Error 6", True, ErrorReason.BUSY),
+    ],
+)
+def test_corosync_1_4_is_stopped_only_without_a_process(answer: str, is_running: bool, reason: ErrorReason) -> None:
+    sections = {name: OutputSection(answer, 1) for name in ("objects", "cfgtool", "quorumtool")}
+    sections["version"] = OutputSection("Corosync Cluster Engine, version '1.4.10'", 0)
     view = make_view(parse_report("node1", sections, 5.0), {})
-    assert (view.running, view.error_reason) == (False, ErrorReason.NOT_RUNNING)
+    assert (view.running, view.error_reason) == (is_running, reason)
 
 
 def test_signed_corosync_1_4_node_id_is_converted_to_unsigned() -> None:

@@ -17,8 +17,8 @@ from corotui.monitor.pacemaker.obstacles import Obstacle, failure_obstacle
 from corotui.monitor.pacemaker.reasons import lacks_fence_device
 from corotui.monitor.pacemaker.view import Depth, PacemakerView
 from corotui.patterns import regex
-from corotui.stack.pacemaker.cib import Cib, FenceDevice
-from corotui.stack.pacemaker.commands import cleanup_remedy
+from corotui.stack.pacemaker.cib import FenceDevice
+from corotui.stack.pacemaker.commands import cleanup_remedy, disable_fencing
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
 from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
@@ -249,11 +249,6 @@ def _nothing_can_start(view: PacemakerView) -> Finding:
         why="Without fencing, a service can run on two nodes and damage its data.",
         remedies=(Remedy("add a fence device", manual=manual),),
     )
-
-
-def disable_fencing(cib: Cib) -> str:
-    """Return the command that lets a trial cluster start services without a fence device."""
-    return command("crm_attribute", "--name", cib.option_name("enabled"), "--update", "false")
 
 
 def _fencing_off(view: PacemakerView) -> Finding:

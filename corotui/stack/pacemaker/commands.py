@@ -8,6 +8,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
+from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.resource import Resource
@@ -191,3 +192,8 @@ def _constraint_command(operation: str, element: ET.Element) -> str:
 
 def _cib_command(operation: str, scope: str, element: ET.Element) -> str:
     return command("cibadmin", operation, f"--scope={scope}", "--xml-text", ET.tostring(element, encoding="unicode"))
+
+
+def disable_fencing(cib: Cib) -> str:
+    """Return the command that lets a trial cluster start services without a fence device."""
+    return command("crm_attribute", "--name", cib.option_name("enabled"), "--update", "false")

@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Install
-from corotui.setup.prerequisites.checks import findings
 from corotui.ssh.remote_script import split_sections
 from corotui.stack.facts import gather, machine
 from corotui.stack.facts.daemons import DaemonProcess, Service, pacemaker_follows, processes, service
 from corotui.stack.facts.model import Cloud, NodeFacts, PortUse, from_json, to_json
 from tests.support.facts_builder import ips
+from tests.support.recorders.codes import prerequisite_findings
 
 FIXTURES = Path(__file__).parents[2] / "fixtures" / "facts"
 RECORDED = ["debian12-package.txt", "debian12-ring-firewall.txt"]
@@ -85,7 +85,7 @@ def test_debian_cluster_node_with_firewall_is_parsed() -> None:
     assert PortUse("udp", "10.77.4.1", 5405, "corosync") in facts.ports
     (firewall,) = facts.firewalls
     assert (firewall.tool, firewall.active) == ("nftables", True)
-    found = {item.code: item for item in findings({"node1": facts}, Install())}
+    found = {item.code: item for item in prerequisite_findings({"node1": facts}, Install())}
     assert found["host-firewall"].severity is Severity.ERROR
     assert "counter packets" in found["host-firewall"].evidence[0].text
     assert "corosync-running" in found
@@ -107,7 +107,7 @@ def test_centos_6_with_corosync_1_is_parsed() -> None:
     assert facts.packages == {"corosync": "1.4.7-6.el6", "corosynclib": "1.4.7-6.el6", "nss-devel": "3.44.0-7.el6_10"}
     assert [firewall.tool for firewall in facts.firewalls if firewall.active] == ["iptables"]
     assert {disk.path for disk in facts.disks if disk.read_only} == {"/var/log"}
-    found = {item.code for item in findings({"node1": facts}, Install())}
+    found = {item.code for item in prerequisite_findings({"node1": facts}, Install())}
     assert found == {"corosync-running", "host-firewall", "disk-read-only"}
 
 
@@ -123,7 +123,7 @@ def test_rocky_9_is_parsed() -> None:
     assert {firewall.tool: firewall.active for firewall in facts.firewalls} == {"firewalld": True, "nftables": True}
     assert facts.clock is not None
     assert facts.clock.synchronised is True
-    found = {item.code: item for item in findings({"node1": facts}, Install())}
+    found = {item.code: item for item in prerequisite_findings({"node1": facts}, Install())}
     assert set(found) == {"corosync-missing", "host-firewall", "selinux-enforcing"}
     assert found["host-firewall"].place == "firewalld zone public"
     assert "-y install corosync" in found["corosync-missing"].remedies[0].commands[0]
@@ -165,7 +165,7 @@ NAMES = sorted({name for file in RECORDED for name in sections((FIXTURES / file)
 def test_arbitrary_output_is_parsed(found: dict[str, str]) -> None:
     facts = gather.parse_facts("node1", found, names=("a", "b"), sent=1.0, received=2.0)
     assert from_json(to_json(facts)) == facts
-    findings({"node1": facts}, Install())
+    prerequisite_findings({"node1": facts}, Install())
 
 
 @given(st.sampled_from([*RECORDED, *HANDWRITTEN]), st.data())
