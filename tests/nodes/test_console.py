@@ -154,7 +154,7 @@ def test_console_marks_unreachable_node_and_connects_to_the_other_nodes(clean: P
         with terminal(str(clean)) as ui:
             wait_for_first_screen(ui)
             ui.press("Enter")
-            ui.wait_for("✗ unreachable", LONG)
+            ui.wait_for("✗ no access", LONG)
             wait_until_idle(ui)
             assert ui.screen.text.count("● connected") == 2
             assert "▸ Nodes" in ui.screen.text or "✗ Nodes" in ui.screen.text

@@ -8,10 +8,12 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Install
+from corotui.conf.constants import BASE_PORT
 from corotui.practice import PracticeCluster
 from corotui.setup.network.findings import findings as network_findings
 from corotui.setup.network.proposals import propose_links
 from corotui.setup.prerequisites import checks as prerequisites
+from corotui.setup.prerequisites import firewalls
 from corotui.setup.prerequisites.corosync import is_installed
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.practice_factory import PracticeFactory
@@ -111,11 +113,11 @@ async def test_blocking_host_firewall_is_found_and_fixed(
     inside(restored, "node3", f"echo 'table inet tried {{ chain c {{ {rules}; }}; }}' | nft -f -")
     async with shells_to(restored) as shells:
         facts = await facts_of(shells)
-        found = [finding for finding in prerequisites.findings(facts, Install()) if finding.code == "host-firewall"]
+        found = list(firewalls.findings(facts, (BASE_PORT,), ""))
         assert [(finding.node, finding.severity) for finding in found] == [("node3", severity)]
         await run_remedies_twice(shells, found)
-        after = prerequisites.findings(await facts_of(shells), Install())
-    assert "host-firewall" not in [finding.code for finding in after]
+        after = list(firewalls.findings(await facts_of(shells), (BASE_PORT,), ""))
+    assert after == []
     assert inside(restored, "node3", "nft list ruleset").count("corotui ring") == 1
 
 
