@@ -110,7 +110,8 @@ def _script(tool: str, use: PackageUse, words: str) -> str:
         return _ZYPPER.format(download=zypper("install", "--download-only", "--no-recommends", more=words), **codes)
     uses = (use, PackageUse.CLUSTER) if use is PackageUse.BUILD else (use,)
     repositories = " ".join(f"$({disabled_repository(tool, wanted)})" for wanted in uses)
-    download = f"{dnf(tool, '-y', '--nogpgcheck', '--downloadonly', 'install')} {words}"
+    # dnf 5 accepts --downloadonly only after the command.
+    download = f"{dnf(tool, '-y', '--nogpgcheck', 'install', '--downloadonly')} {words}"
     return _DNF.format(dry_run=dry_run(tool, f"install {words}"), download=download, repositories=repositories, **codes)
 
 
@@ -128,7 +129,8 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
         found = (_ENABLE.fullmatch(line) for line in lines_of(result.text))
         repositories = tuple(match[1] for match in found if match)
         return PackageCheck(use, subject, True, disabled_repositories=repositories, lock=_lock_in(result.text))
-    reason = error_summary(f"{result.text}\n{result.error_text}")
+    printed = [line for line in lines_of(result.text) if not line.startswith("corotui: ")]
+    reason = error_summary("\n".join([*printed, result.error_text]))
     if result.exit_code == _NOT_TESTED:
         return PackageCheck(use, subject, None, reason)
     return PackageCheck(use, subject, False, reason, is_download_error=result.exit_code == _NOT_DOWNLOADED)
