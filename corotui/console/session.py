@@ -39,6 +39,7 @@ _KEY_HELD = "Your last key will run afterwards, unless you press another."
 _OVERVIEW_HEAD_START = 3.0  # seconds
 _FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
+_CALM_FRAME_AGE = 2.5  # seconds; a little more than the monitor's `CALM_INTERVAL`
 _POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
 
 
@@ -306,8 +307,11 @@ class Session:
         self.request_frame()
 
     def update_ages(self) -> None:
-        """Monitoring already causes a frame every second."""
-        if self.state.ring is None or self.state.busy or asyncio.get_running_loop().time() - self._last_frame > 1:
+        """Request a frame, unless monitoring has caused one lately."""
+        ring = self.state.ring
+        is_calm = ring is not None and ring.healthy and ring.change is None
+        age = asyncio.get_running_loop().time() - self._last_frame
+        if ring is None or self.state.busy or age > (_CALM_FRAME_AGE if is_calm else 1):
             self.request_frame()
 
     def request_frame(self) -> None:

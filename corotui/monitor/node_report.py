@@ -70,6 +70,8 @@ class NodeReport:
     load: NodeLoad | None = None
     is_outdated: bool = False
     """Whether the node has signaled a change whose details have not been fetched yet."""
+    is_routine: bool = False
+    """Whether the report only repeats the previous one, with newer measurements."""
 
     @property
     def node_id(self) -> int | None:

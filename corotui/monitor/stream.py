@@ -123,6 +123,7 @@ class _NodeStream:
         self._pings: KnetCounters = {}  # the counters of the last sample
         self._changed = asyncio.Event()
         self._updated = asyncio.Event()
+        self._has_news = False  # whether more than heartbeats and samples have arrived since the last report
         self._end: Exception | None = None
 
     async def next_report(self) -> NodeReport:
@@ -137,7 +138,9 @@ class _NodeStream:
             for key, value in self._statistics.items()
             if not key.startswith("stats.knet.") or f"{key.rpartition('.')[0]}.connected" in stats
         }
-        return replace(self._report, taken_at=time.time(), stats={**stats, **known})
+        is_routine = not self._has_news
+        self._has_news = False
+        return replace(self._report, taken_at=time.time(), stats={**stats, **known}, is_routine=is_routine)
 
     async def fetch_on_change(self, shell: Shell) -> None:
         """Fetch the node's report each time the node signals a change."""
@@ -156,6 +159,7 @@ class _NodeStream:
                     load=previous.load,
                     is_outdated=self._changed.is_set(),
                 )
+                self._has_news = True
                 self._updated.set()
         except Exception as error:  # `next_report` raises it
             self._finish(error)
@@ -165,9 +169,12 @@ class _NodeStream:
         count = 0
         try:
             while True:
-                count += 1
                 async with asyncio.timeout(_HEARTBEAT_TIMEOUT):
-                    self._handle_line(await session.read_line())
+                    line = await session.read_line()
+                    self._handle_line(line)
+                    if line.startswith("stats."):  # a sample has dozens of these lines
+                        continue
+                    count += 1
                     if count % _LINES_PER_KEEPALIVE == 0:
                         await session.write_line("")
         except TimeoutError:
@@ -200,6 +207,8 @@ class _NodeStream:
             self._report = replace(self._report, clock_jump=(time.time(), float(number)))
         else:
             self._count_losses()
+        if word != "beat":
+            self._has_news = True
         self._updated.set()
 
     def _handle_message(self, text: str) -> None:

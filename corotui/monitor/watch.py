@@ -24,6 +24,8 @@ from corotui.monitor.stream import pushed_reports
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import wait_for_event
 
+CALM_INTERVAL = 2.0
+"""The minimum number of seconds between two states of a healthy ring. News ends the wait at once."""
 _FIRST_ANSWERS = 3.0  # seconds that the first Ring waits for half of the nodes to respond
 _LAST_ANSWERS = 1.0  # seconds that it then waits for the other half
 _MAX_RETRY_DELAY = 15.0  # maximum seconds between connection attempts to an unreachable node
@@ -43,7 +45,7 @@ async def watch(
 
     Nodes push their changes. A node that cannot push is polled every `interval` seconds, or less often if it is slow. A
     lost node is retried with increasing delays, and keeps its last view with `reachable` set to False. While nothing
-    changes, a Ring is yielded every `interval` seconds.
+    changes, a Ring is yielded every `interval` seconds, but see `CALM_INTERVAL`.
 
     Close the generator (`aclosing`) to end its tasks. Pass the tracker of a previous watch as `changes`, so that no
     event is lost between the two watches. With `stability`, the nodes' logs are read too.
@@ -70,7 +72,8 @@ async def watch(
             settled = replace(ring, pacemaker=state.services.settled)
             for event in changes.update(settled, time.time(), latest=ring.pacemaker):
                 yield event
-            await state.wait_for_change(min(interval, max(0.05, changes.due - time.time())))
+            pause = max(interval, CALM_INTERVAL) if ring.healthy else interval
+            await state.wait_for_change(min(pause, max(0.05, changes.due - time.time())))
     finally:
         for poller in pollers:
             poller.cancel()
@@ -105,8 +108,8 @@ class _WatchState:
         self._poller_ended = True
         self._changed.set()
 
-    def record(self, name: str, result: NodeReport | CorotuiError) -> None:
-        """Store a node's report or error."""
+    def record(self, name: str, result: NodeReport | CorotuiError, *, can_wait: bool = False) -> None:
+        """Store a node's report or error. With `can_wait`, it is left to the next regular state."""
         if isinstance(result, NodeReport):
             self._reports[name] = result
             self._views.pop(name, None)
@@ -115,7 +118,8 @@ class _WatchState:
             self._errors.pop(name, None)
         else:
             self._errors[name] = result
-        self._changed.set()
+        if not can_wait:
+            self._changed.set()
 
     async def wait_for_first_answers(self) -> None:
         """Wait until every node has responded or failed, but only briefly once half of the nodes have responded."""
@@ -173,7 +177,8 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
         try:
             async with aclosing(_reports(connections, name, interval, on_pacemaker, state.note_log)) as reports:
                 async for report in reports:
-                    state.record(name, report)
+                    # With a longer interval, the next heartbeat could replace this one unseen.
+                    state.record(name, report, can_wait=report.is_routine and interval <= CALM_INTERVAL)
                     pause = interval
         except (AuthenticationError, HostKeyError) as error:
             state.record(name, error)

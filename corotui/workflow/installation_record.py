@@ -180,7 +180,7 @@ class Installations(Operations):
             return None
         fields = record.error or RecordedError(
             f"corotui ({record.operator}) ended during the installation, at {format_clock(record.updated)}.",
-            changed="A package manager that was running has continued to its end. Completed builds are kept.",
+            changed="Some packages may be installed, and a package manager may still run. Completed builds are kept.",
         )
         error = WorkError(fields.what, node=fields.node, changed=fields.changed, next_step=fields.next_step)
         return InstallFailure(error, install, record.updated, record.progress.ended())

@@ -48,11 +48,13 @@ def _as_cause(lost: Finding, predicted: Sequence[Finding]) -> Finding:
     """Return the finding about the firewall at which the probe's packets were lost."""
     node = lost.node or ""
     place = next((finding.place for finding in predicted if finding.node == node), "")
-    verb = "drops" if lost.certain else "probably drops"
+    what = f"The firewall on {node} probably drops corosync's packets on {lost.place}."
+    if lost.certain:
+        what = f"The firewall on {node} drops corosync's packets on {lost.place}."
     return replace(
         lost,
         code=HOST_FIREWALL,
-        what=f"The firewall on {node} {verb} corosync's packets on {lost.place}.",
+        what=what,
         place=place,
         why=lost.what,
         about=(Subject(Part.FILTER, node),),

@@ -9,7 +9,8 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -131,6 +132,7 @@ async def test_stream_reports_packet_loss_and_retransmits(quorum_pipe: Path, fet
         write_statistics(quorum_pipe.parent / "stats", latency=800, pings=140, pongs=130, retransmits=5)
         report = await first_with(updates, LATENCY, "800")
         assert (report.stats[f"{LINK}.loss"], report.stats[RETRANSMITS]) == ("25", "5")
+        assert report.is_routine
 
 
 async def test_stream_reports_logged_link_failures_pauses_and_token_events(
@@ -149,6 +151,7 @@ async def test_stream_reports_logged_link_failures_pauses_and_token_events(
         assert (await anext(updates)).stats[f"{LINK}.connected"] == "1"
         (quorum_pipe.parent / "stats.down").touch()
         report = await first_with(updates, f"{LINK}.connected", "0")
+        assert not report.is_routine
         while report.late_token is None:
             report = await anext(updates)
         assert report.late_token[1] == 1.237
@@ -236,6 +239,26 @@ async def follow(nodes: Nodes, script: dict[int, tuple[str, str]], until: str) -
             if change := script.get(len(rings)):
                 nodes.states[change[0]] = change[1]
     return rings, events
+
+
+@pytest.mark.parametrize("is_routine", [True, False])
+async def test_only_news_ends_the_wait_of_a_healthy_ring(monkeypatch: pytest.MonkeyPatch, is_routine: bool) -> None:
+    async def push(shell, first, *callbacks):
+        while True:
+            await asyncio.sleep(0.01)
+            yield replace(first, is_routine=is_routine)
+
+    merge_views = ring_watch.merge_views
+    monkeypatch.setattr(ring_watch, "merge_views", lambda *given: replace(merge_views(*given), healthy=True))
+    monkeypatch.setattr(ring_watch, "pushed_reports", push)
+    monkeypatch.setattr(ring_watch, "CALM_INTERVAL", 600.0)
+    rings = []
+    async with aclosing(watch(Nodes(node1="up"), ExpectedRing(("node1",)), interval=0.05)) as updates:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(2 if is_routine else 20):
+                while len(rings) < 10:
+                    rings.append(await anext(updates))
+    assert (len(rings) < 10) == is_routine
 
 
 async def test_watch_reports_stopped_daemon() -> None:

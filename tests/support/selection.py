@@ -54,7 +54,7 @@ def group_of(item: pytest.Item) -> str:
 
 
 def _names_tests(config: pytest.Config) -> bool:
-    return bool(config.option.markexpr or config.option.file_or_dir)
+    return bool(config.option.markexpr or config.getoption("file_or_dir", None))  # --help leaves it out
 
 
 def selected_groups(config: pytest.Config) -> set[str]:

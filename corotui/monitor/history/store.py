@@ -201,7 +201,7 @@ LEVELS: Final = ((3600, 10), (24 * 3600, 60), (30 * 24 * 3600, 600))
 
 Among samples older than `age`, one per step and every state change are kept.
 
-All samples of the last hour are kept, one per second.
+All samples of the last hour are kept, at most one per second.
 """
 MAX_SIZE: Final = 256 << 20
 """The size limit of history.db in bytes. Above it, the oldest samples are removed regardless of their age."""

@@ -419,8 +419,9 @@ def _owner(cause: Cause) -> str:
     match cause.owner:
         case Owner.FIREWALL:
             known_by = cause.rule.location if cause.rule else "reported by its kernel"
-            verb = "blocks" if cause.is_certain else "probably blocks"
-            return f"The firewall on {cause.node} {verb} the packets ({known_by})."
+            if cause.is_certain:
+                return f"The firewall on {cause.node} blocks the packets ({known_by})."
+            return f"The firewall on {cause.node} probably blocks the packets ({known_by})."
         case Owner.NETWORK if cause.by:
             return f"{cause.by} is not a cluster node, so it is a router or firewall between the nodes."
         case Owner.NETWORK:

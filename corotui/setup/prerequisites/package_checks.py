@@ -75,6 +75,7 @@ get -y --download-only install {words} && exit
 [ $? = 100 ] || too_slow
 exit {not_downloaded}
 """
+# Less patient than the installation, whose retries would outlast the 80 s and so hide the error of a silent mirror.
 _APT_OPTIONS = "-o Acquire::Retries=1 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10 -o Debug::NoLocking=1"
 # With the check of signatures, dnf would import keys. The installation checks them.
 _DNF = """\
