@@ -296,6 +296,8 @@ class Finding:
     """The only links that it concerns. Empty if it concerns all of them, or if that is unknown."""
     is_dormant: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if the check knows that this has no effect now."""
+    at: float | None = field(default=None, compare=False, metadata=NOT_STORED)
+    """When it last happened, if it is about an event."""
     role: Role | None = field(default=None, compare=False, metadata=NOT_STORED)
     """None outside the doctor's assessment."""
     cause: FindingKey | None = field(default=None, compare=False, metadata=NOT_STORED)

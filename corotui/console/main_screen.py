@@ -354,12 +354,16 @@ class MainScreen(ConsolePart, Screen[None]):
         self._wait.message = describe_wait(hidden, self.style_context.now()) if hidden else ""
 
     def _dated_error(self, error: str) -> str:
-        """An error stays until the next operation, and must not look current an hour later."""
-        now = self.style_context.now()
+        """An error stays until the next operation or Esc, and must not look current an hour later."""
         if error != self._error[0]:
-            self._error = (error, now)
-        is_old = bool(error) and now - self._error[1] >= _OLD_ERROR
-        return f"At {format_clock(self._error[1])}: {error}" if is_old else error
+            self._error = (error, self.style_context.now())
+        if self._has_old_error:
+            return f"At {format_clock(self._error[1])}: {error} Esc hides this message."
+        return error
+
+    @property
+    def _has_old_error(self) -> bool:
+        return bool(self._error[0]) and self.style_context.now() - self._error[1] >= _OLD_ERROR
 
     def update_key_hints(self) -> None:
         """Update the footer for the current pane and selection."""
@@ -455,14 +459,17 @@ class MainScreen(ConsolePart, Screen[None]):
         return self.console.stoppable and (self._wanted == OVERVIEW or not self.console.state.running_reboot)
 
     def _go_back(self) -> None:
-        """Handle Esc: clear the filter, leave the log, or run the pane's own Esc action.
+        """Handle Esc: hide an old error, clear the filter, leave the log, or run the pane's own Esc action.
 
         If none of these applies, stop the running operation, or go back: to the overview of a running cluster, or to
         the previous step of a new one.
         """
         console = self.console
         focused = self._focused_list
-        if focused.filter_text:
+        if self._has_old_error and self.message_bar.failure and not console.stoppable:
+            console.workflow.update(error="")
+            self.render_all()
+        elif focused.filter_text:
             focused.set_filter("")
         elif focused is self.log_pane:
             self.action_switch_focus()

@@ -9,11 +9,12 @@ from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
+from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.causes.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.causes.quorum import RESTARTS
 from corotui.diagnosis.doctor.kept_causes import failed_subjects
-from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.diagnosis.doctor.parts import affected_nodes, part_of
 from corotui.diagnosis.doctor.symptoms import DAEMON_CODES
 from corotui.diagnosis.incidents.change_text import error_text
 from corotui.diagnosis.incidents.downtime_text import downtime_text
@@ -38,6 +39,12 @@ LOGS_MISSING: Final = "logs-missing"
 RECENT: Final = 24 * 3600
 """The age in seconds up to which the doctor mentions an incident."""
 _MAX_LISTED = 5
+_SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
+_COMING_AND_GOING = (
+    *(Part.LINK_STABILITY, Part.DELIVERY, Part.QUEUE, Part.LATENCY, Part.PACKET_SIZE),
+    *(Part.SCHEDULING, Part.CPU_QUOTA, Part.LOAD, Part.RESTARTS),
+)
+"""The parts whose faults can cut a node off for a while, and then let it return."""
 _STOPS = (
     IncidentKind.PLANNED_STOP,
     IncidentKind.PLANNED_REBOOT,
@@ -118,7 +125,16 @@ def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Seque
     if incident.kind in _RESETS and incident.has_rejoined:
         return False
     onset = _onset_finding(incident)
-    return any(explains(finding, onset) for finding in findings)
+    return any(_can_have_begun(finding, incident) and explains(finding, onset) for finding in findings)
+
+
+def _can_have_begun(finding: Finding, incident: Incident) -> bool:
+    """False if the incident is over, and had another cause or is too grave for a fault that the cluster lives with."""
+    if not incident.has_rejoined:
+        return True
+    if incident.diagnosis is not None:
+        return incident.diagnosis.code == finding.code
+    return finding.severity is Severity.ERROR or part_of(finding.code) in _COMING_AND_GOING
 
 
 def _onset_finding(incident: Incident) -> Finding:
@@ -204,6 +220,8 @@ def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | No
     losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_test]
     # A survivor that lost its quorum is among the nodes of an incident too.
     own = [incident for incident in losses if not incident.trigger.node or incident.trigger.node == finding.node]
+    if finding.at is not None:
+        own = [incident for incident in own if incident.start - _SAME_LOSS <= finding.at <= incident.end + _SAME_LOSS]
     return _latest(own, finding.node or "")
 
 

@@ -17,6 +17,7 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
 from corotui.diagnosis.doctor.assessment import explains
+from corotui.diagnosis.doctor.diagnosed_events import diagnosed_nodes, final_diagnoses
 from corotui.diagnosis.doctor.parts import affected_nodes, part_of
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
@@ -28,7 +29,6 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     UnknownKind,
 )
-from corotui.monitor.event_kinds import EventKind
 from corotui.stack.logs.kinds import LogKind
 
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -
     """Return the report with the diagnoses from its notes and from the monitor's events."""
     # A problem with a link number has left the other links working, so it has cost no node its membership.
     by_link: dict[int | None, list[KeptCause]] = defaultdict(list)
-    for event in events:
+    for event in final_diagnoses(events):
         if (kept := _monitored(event)) is not None:
             by_link[event.fields.link].append(kept)
     causes = sorted((*noted_causes(report.fix_notes), *by_link[None]), key=lambda cause: cause.at)
@@ -101,19 +101,23 @@ def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -
 
 def _monitored(event: RingEvent) -> KeptCause | None:
     fields = event.fields
-    if event.kind is not EventKind.DIAGNOSED or not fields.code or not fields.title:
+    if not fields.code or not fields.title:
         return None
-    nodes = fields.nodes or ((event.node,) if event.node else ())
+    nodes = diagnosed_nodes(event)
     return KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
 
 
 def _with_link_cause(failures: LinkFailures, causes: Sequence[KeptCause]) -> LinkFailures:
     until = failures.last + (_AT_THE_TIME if failures.longest is None else failures.longest + _LATE_DIAGNOSIS)
     subjects = subjects_on(failures.ends or ("",), Part.DELIVERY)
+    by_code: dict[str, KeptCause] = {}
     for cause in causes:
         if failures.first - EARLY_DIAGNOSIS <= cause.at <= until and _explains(cause, subjects):
-            return replace(failures, diagnosis=replace(cause, is_trigger=True))
-    return failures
+            by_code.setdefault(cause.code, replace(cause, is_trigger=True))
+    found = tuple(by_code.values())[: failures.count]
+    if not found:
+        return failures
+    return replace(failures, diagnosis=found[-1], earlier_diagnoses=found[:-1])
 
 
 def _end(incident: Incident, later: Sequence[Incident]) -> float:

@@ -378,7 +378,9 @@ class LinkFailures(Statement):
     ends: tuple[str, ...] = ()
     """The node or the pair that all failed paths have in common. Empty if the link failed between all nodes."""
     diagnosis: KeptCause | None = None
-    """What the doctor found at the time."""
+    """What the doctor found at the time. Of several causes, this is the last."""
+    earlier_diagnoses: tuple[KeptCause, ...] = ()
+    """The other causes that it found during these failures, oldest first."""
 
 
 class EntryRole(StrEnum):

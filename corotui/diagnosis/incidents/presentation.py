@@ -36,8 +36,10 @@ def link_sentences(report: IncidentReport) -> list[Sentence]:
     """Describe the link failures that belong to no incident."""
     sentences = []
     for failures in report.link_failures:
-        cause = "" if failures.diagnosis is None else f" {kept_cause_text(failures.diagnosis)}"
-        sentences.append(Sentence(link_failures_text(failures) + cause, failures))
+        texts = [link_failures_text(failures), *map(kept_cause_text, failures.earlier_diagnoses)]
+        if failures.diagnosis is not None:
+            texts.append(kept_cause_text(failures.diagnosis))
+        sentences.append(Sentence(" ".join(texts), failures))
     return sentences
 
 

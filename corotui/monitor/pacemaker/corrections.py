@@ -59,7 +59,10 @@ def correction(view: PacemakerView, resource: Resource) -> str:
     is_agent = resource.agent.startswith("ocf:")  # only these agents choose their exit codes
     if is_agent and first.exit_code in (ExitCode.INVALID_PARAMETER, ExitCode.NOT_CONFIGURED):
         change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
-        return f"Correct the parameters of {resource.name} with `{change}`. {settings} shows them."
+        return (
+            f"Correct the parameters of {resource.name} with `{change}`. {settings} shows them. "
+            f"If they are right, check the program's own configuration file, and run {log}."
+        )
     if is_agent and first.exit_code == ExitCode.NOT_INSTALLED:
         return (
             f"Install what the agent needs on {nodes}, or correct the parameter that names it. {settings} shows them."

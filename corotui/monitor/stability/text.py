@@ -64,7 +64,7 @@ def describe_instability(stability: Stability) -> str:
 
 
 def describe_counts(stability: Stability) -> str:
-    """Return a sentence that counts the unplanned disturbances, and says for how much of the hour they are known."""
+    """Return a sentence that counts the disturbances and stops, and says for how much of the hour they are known."""
     counts = []
     if found := stability.unplanned(DisturbanceKind.ALL_DOWN):
         counts.append(f"{format_count(len(found), 'outage')} of {_all_or(found[-1].nodes)}")
@@ -83,6 +83,8 @@ def describe_counts(stability: Stability) -> str:
             counts.append(format_count(len(found), noun))
     if found := stability.unplanned(DisturbanceKind.REFORMING):
         counts.append(f"constant membership changes for {format_age(sum(item.seconds or 0.0 for item in found))}")
+    if stops := [item for item in stability.disturbances if item.kind is DisturbanceKind.ABSENCE and item.is_planned]:
+        counts.append(format_count(len(stops), "requested stop"))  # the node may have failed to come back
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the complete log of a running corosync."

@@ -87,7 +87,7 @@ def _links(
         yield Finding(
             Severity.INFO,
             "link-is-routed",
-            "The nodes are in different subnets, so cluster traffic passes through a router.",
+            f"The addresses in {usable[0].network} are in different subnets, so their traffic passes through a router.",
             evidence=tuple(Evidence(note) for note in usable[0].notes),
             why=f"This works if the routers and firewalls between the nodes allow UDP {BASE_PORT} in both directions.",
         )

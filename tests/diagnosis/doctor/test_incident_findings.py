@@ -22,6 +22,7 @@ from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.text import headline, short_cause
 from corotui.stack.logs.error_lines import ErrorCollector
+from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 from tests.support.recorded_evidence import CLUSTER
@@ -134,3 +135,24 @@ def test_fencing_is_no_effect_of_a_later_fault(has_rejoined: bool) -> None:
     off = Finding(Severity.ERROR, "node-unreachable", "It is off.", node=incident.nodes[0])
     _, fenced = assess_findings(with_incidents([off], [replace(incident, timeline=tuple(timeline))], START + 900))
     assert (fenced.cause is None) == has_rejoined
+
+
+@pytest.mark.parametrize(("code", "is_effect"), [("address-gone", False), ("link-flaps", True)])
+def test_loss_that_is_over_is_an_effect_only_of_a_fault_that_comes_and_goes(code: str, is_effect: bool) -> None:
+    warning = Finding(Severity.WARNING, code, "One link has a fault.", node="b", links=(0,))
+    findings = assess_findings(with_incidents([warning], diagnosed_incidents(CUT_OFF + REJOINED), START + 200))
+    assert [finding.cause is not None for finding in findings if finding.code == "incident"] == [is_effect]
+
+
+def test_loss_keeps_the_cause_that_was_diagnosed_at_the_time() -> None:
+    flaps = Finding(Severity.WARNING, "link-flaps", "One link keeps failing.", node="b")
+    findings = assess_findings(with_incidents([flaps], diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL), START + 200))
+    assert [finding.cause for finding in findings] == [None, None]
+
+
+@pytest.mark.parametrize(("second", "codes"), [(104, ["incident"]), (-200, ["incident", "lost-lately"])])
+def test_lost_node_is_explained_only_by_the_incident_of_that_time(second: int, codes: list[str]) -> None:
+    lost = Finding(Severity.INFO, "lost-lately", "It dropped out.", "b", why="Unresponsive.", at=START + second)
+    findings = with_incidents([lost], diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL), START + 200)
+    assert [finding.code for finding in findings] == codes
+    assert findings[1:] in ((), (lost,))

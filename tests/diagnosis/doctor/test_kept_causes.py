@@ -11,41 +11,20 @@ from corotui.diagnosis.doctor.kept_causes import kept_cause, with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.fix_notes import note_text
-from corotui.diagnosis.incidents.model import Incident, PreventionKind, UnknownKind
+from corotui.diagnosis.incidents.model import PreventionKind, UnknownKind
 from corotui.diagnosis.incidents.text import cause_text, short_cause
 from corotui.monitor.event_kinds import EventKind
 from corotui.workflow.unasked_diagnosis import diagnosed_event
+from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, RULE, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, ISOLATED, PLANNED_STOP, RETURNED
 from tests.support.incident_logs import START, log_set, shifted
 
-RULE = '"udp dport 5405 drop" has dropped 183 packets'
-FIREWALL = Finding(Severity.ERROR, "host-firewall", "The firewall on b drops it.", "b", evidence=(Evidence(RULE),))
-CUT_OFF = """
-    102 ac corosync [KNET  ] link: host: 2 link: 0 is down
-    102 b corosync [KNET  ] link: host: 1 link: 0 is down
-    102 b corosync [KNET  ] link: host: 3 link: 0 is down
-    104 abc corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
-    108 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2
-    108 b corosync [TOTEM ] A new membership (2.e) was formed. Members left: 1 3
-    108 b corosync [QUORUM] This node is within the non-primary component and will NOT provide any services.
-"""
-REJOINED = """
-    140 ac corosync [TOTEM ] A new membership (1.12) was formed. Members joined: 2
-    140 b corosync [TOTEM ] A new membership (1.12) was formed. Members joined: 1 3
-    140 b corosync [QUORUM] This node is within the primary component and will provide service.
-"""
-
-
-def incidents(log: str, finding: Finding | None = None, at: float = 106) -> tuple[Incident, ...]:
-    events = [] if finding is None else [replace(diagnosed_event(finding, ""), at=START + at)]
-    return with_kept_causes(analyse(log_set(log)), events).incidents
-
 
 def test_diagnosed_rule_replaces_the_guess_and_the_advice_for_a_second_link() -> None:
-    (guessed,) = incidents(CUT_OFF + REJOINED)
+    (guessed,) = diagnosed_incidents(CUT_OFF + REJOINED)
     assert PreventionKind.ADD_LINK in {item.kind for item in guessed.prevention}
     assert UnknownKind.WHERE_PACKETS_LOST in {item.kind for item in guessed.unknowns}
-    (incident,) = incidents(CUT_OFF + REJOINED, FIREWALL)
+    (incident,) = diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL)
     assert (incident.diagnosis.code, incident.diagnosis.is_certain) == ("host-firewall", True)
     assert RULE in cause_text(incident)
     assert not incident.prevention
@@ -55,7 +34,7 @@ def test_diagnosed_rule_replaces_the_guess_and_the_advice_for_a_second_link() ->
 def test_note_of_a_fix_gives_a_colleague_the_cause_and_what_ended_it() -> None:
     text = note_text(kept_cause(FIREWALL, 0.0, "open UDP 5405"))
     note = f"142 abc corotui corotui fix: host-firewall, user alice, took 4 s. {text}"
-    (incident,) = incidents(f"{CUT_OFF}{REJOINED}{note}")
+    (incident,) = diagnosed_incidents(f"{CUT_OFF}{REJOINED}{note}")
     kept = incident.diagnosis
     assert (kept.code, kept.nodes, kept.proof) == ("host-firewall", ("b",), RULE)
     assert (kept.fix, kept.fixed_by, kept.fixed_at) == ("open UDP 5405", "alice", START + 138)
@@ -75,6 +54,19 @@ def test_failed_link_gets_the_rule_that_was_found_on_it_at_the_time(link: int, a
     assert (failures.diagnosis and failures.diagnosis.code) == code
 
 
+def test_failures_of_one_link_keep_each_of_their_causes() -> None:
+    lines = """
+        102 ac corosync [KNET  ] link: host: 2 link: 1 is down
+        132 ac corosync [KNET  ] rx: host: 2 link: 1 is up
+    """
+    rule = replace(FIREWALL, severity=Severity.WARNING, links=(1,))
+    found = ((rule, 106), (rule, 120), (replace(rule, code="address-gone"), 406))
+    events = [replace(diagnosed_event(finding, ""), at=START + at) for finding, at in found]
+    (failures,) = with_kept_causes(analyse(log_set(lines, shifted(lines, 300))), events).link_failures
+    assert [cause.code for cause in failures.earlier_diagnoses] == ["host-firewall"]
+    assert failures.diagnosis.code == "address-gone"
+
+
 def test_change_that_is_only_listed_beside_a_finding_is_not_its_evidence() -> None:
     assert not kept_cause(replace(FIREWALL, evidence=(Evidence("set stickiness", source=CHANGED),)), 0.0).proof
 
@@ -91,28 +83,28 @@ def test_change_that_is_only_listed_beside_a_finding_is_not_its_evidence() -> No
     ],
 )
 def test_other_diagnosis_explains_nothing(finding: Finding, at: float) -> None:
-    assert incidents(CUT_OFF + REJOINED, finding, at) == incidents(CUT_OFF + REJOINED)
+    assert diagnosed_incidents(CUT_OFF + REJOINED, finding, at) == diagnosed_incidents(CUT_OFF + REJOINED)
 
 
 def test_diagnosis_belongs_to_one_of_two_equal_incidents() -> None:
     again = shifted(CUT_OFF + REJOINED, 300).replace(".e)", ".16)").replace("1.12", "1.1a")
-    first, second = incidents(f"{CUT_OFF}{REJOINED}{again}", FIREWALL, 406)
+    first, second = diagnosed_incidents(f"{CUT_OFF}{REJOINED}{again}", FIREWALL, 406)
     assert (first.diagnosis, second.diagnosis.code) == (None, "host-firewall")
 
 
 def test_much_later_diagnosis_of_a_lasting_loss_is_only_likely() -> None:
-    (incident,) = incidents(CUT_OFF, FIREWALL, 9000)
+    (incident,) = diagnosed_incidents(CUT_OFF, FIREWALL, 9000)
     assert (incident.diagnosis.is_trigger, incident.diagnosis.is_certain) == (True, False)
 
 
 def test_rule_explains_the_fencing_that_it_has_led_to_but_not_one_for_a_failed_stop() -> None:
-    assert incidents(ISOLATED + RETURNED, FIREWALL)[0].diagnosis.is_trigger
-    assert incidents(FAILED_RESOURCE, FIREWALL)[0].diagnosis is None
+    assert diagnosed_incidents(ISOLATED + RETURNED, FIREWALL)[0].diagnosis.is_trigger
+    assert diagnosed_incidents(FAILED_RESOURCE, FIREWALL)[0].diagnosis is None
 
 
 def test_logged_stop_stays_the_cause_and_the_diagnosis_says_why_the_node_stayed_away() -> None:
-    (plain,) = incidents(PLANNED_STOP)
-    (incident,) = incidents(PLANNED_STOP, replace(FIREWALL, code="authkey-differs"))
+    (plain,) = diagnosed_incidents(PLANNED_STOP)
+    (incident,) = diagnosed_incidents(PLANNED_STOP, replace(FIREWALL, code="authkey-differs"))
     assert (incident.diagnosis.code, incident.diagnosis.is_trigger) == ("authkey-differs", False)
     assert short_cause(incident) == short_cause(plain)
 
@@ -120,7 +112,7 @@ def test_logged_stop_stays_the_cause_and_the_diagnosis_says_why_the_node_stayed_
 @pytest.mark.parametrize("is_skipped", [True, False])
 def test_stopped_daemon_is_kept_only_if_its_start_has_failed(is_skipped: bool) -> None:
     skipped = "102 b systemd corosync.service - Corosync Cluster Engine skipped, unmet condition check Condition=/ready"
-    (incident,) = incidents(PLANNED_STOP + skipped * is_skipped, replace(FIREWALL, code="daemon-stopped"))
+    (incident,) = diagnosed_incidents(PLANNED_STOP + skipped * is_skipped, replace(FIREWALL, code="daemon-stopped"))
     assert incident.has_failed_to_restart is is_skipped
     assert (incident.diagnosis is not None) is is_skipped
     assert ("Condition=/ready" in cause_text(incident)) is is_skipped

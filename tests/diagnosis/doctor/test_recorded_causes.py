@@ -60,3 +60,18 @@ def test_header_names_the_cause_of_a_current_diagnosis_only():
     for symptoms, is_named in ((symptoms_of(state.ring), True), (frozenset(), False)):
         header = render_header(replace(state, diagnosis=Diagnosis(NOW, symptoms, (cause,))), RenderContext(80, NOW))
         assert ("host firewall" in header.plain) is is_named
+
+
+@pytest.mark.parametrize("code", ["node-unreachable", "pacemaker-stopped", "resource-stopped"])
+def test_cause_is_dropped_if_the_log_of_the_ring_would_not_show_its_end(code):
+    assert recorded_causes([replace(EVENT, fields=replace(EVENT.fields, code=code))], ring_with()) == []
+
+
+def test_cause_is_dropped_once_the_ring_is_healthy():
+    assert recorded_causes([EVENT], replace(ring_with(), healthy=True)) == []
+
+
+@pytest.mark.parametrize(("seconds", "is_kept"), [(6, False), (300, True)])
+def test_packet_loss_is_dropped_if_its_cause_was_found_moments_later(seconds, is_kept):
+    loss = replace(EVENT, at=AT - seconds, fields=replace(EVENT.fields, code="packet-loss"))
+    assert recorded_causes([loss, EVENT], ring_with()) == [loss] * is_kept + [EVENT]

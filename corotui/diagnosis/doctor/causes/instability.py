@@ -72,6 +72,7 @@ def _lost_node(name: str, absences: Sequence[Disturbance], losses: Sequence[Dist
         evidence=_evidence(failures),
         remedies=(_investigation(failures[-1].at),),
         breaks=(Subject(Part.RESTARTS, name),),
+        at=failures[-1].at,
     )
 
 
