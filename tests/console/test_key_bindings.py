@@ -399,6 +399,16 @@ async def test_enter_during_an_operation_reports_that_it_is_still_running() -> N
         assert not message_bar.text, "the operation has ended"
 
 
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_escape_hides_an_error_only_after_there_was_time_to_read_it(is_old: bool, monkeypatch) -> None:
+    monkeypatch.setattr("corotui.console.main_screen._OLD_ERROR", 0.0 if is_old else 60.0)
+    async with console(replace(console_states.ring(), error="The change has failed.")) as ui:
+        message_bar = ui.app.screen.query_one(MessageBar)
+        assert message_bar.failure
+        await ui.press("escape")
+        assert bool(message_bar.failure) is not is_old
+
+
 async def test_readonly_console_refuses_changes() -> None:
     async with console(console_states.lacking(), readonly=True) as ui:
         for key in ("enter", "f"):
