@@ -53,6 +53,7 @@ OFFLINE_COMMANDS = {
         *LOGS,
         "diagnosis.incidents",
         "diagnosis.doctor.assessment",
+        "diagnosis.doctor.diagnosed_events",
         "diagnosis.doctor.kept_causes",
         "diagnosis.doctor.parts",
         "stack.pacemaker.agents",
