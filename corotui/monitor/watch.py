@@ -25,7 +25,7 @@ from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import wait_for_event
 
 CALM_INTERVAL = 2.0
-"""The minimum number of seconds between two states of a healthy ring. News ends the wait at once."""
+"""The seconds for which a healthy ring waits for news, unless the polling interval is longer."""
 _FIRST_ANSWERS = 3.0  # seconds that the first Ring waits for half of the nodes to respond
 _LAST_ANSWERS = 1.0  # seconds that it then waits for the other half
 _MAX_RETRY_DELAY = 15.0  # maximum seconds between connection attempts to an unreachable node

@@ -255,11 +255,24 @@ def test_recover_with_undo_flag_rolls_back_rollout_after_commit(quick: Path, pra
 
 def test_signal_before_commit_removes_staged_files(quick: Path, practice: PracticeCluster) -> None:
     before = fingerprint(practice)
-    code, events = interrupt(quick, step("stage", "running"), signal.SIGHUP)
+    code, events = interrupt(quick, step("stage", "running"), signal.SIGTERM)
     assert code == 130
     assert events[-1]["result"] == "interrupted"
     assert fingerprint(practice) == before
     assert corotui("apply", quick, "--yes").returncode == 0
+
+
+def test_hangup_before_commit_stops_only_the_rollout_of_a_running_cluster(
+    quick: Path, practice: PracticeCluster
+) -> None:
+    code, events = interrupt(quick, step("stage", "running"), signal.SIGHUP)
+    assert (code, events[-1]["result"]) == (0, "done")
+    wait_until_healthy(quick)
+    before = fingerprint(practice)
+    assert corotui("conf", "set", quick / "corosync.conf", "totem.token", "4100").returncode == 0
+    code, events = interrupt(quick, step("stage", "running"), signal.SIGHUP)
+    assert (code, events[-1]["result"]) == (130, "interrupted")
+    assert fingerprint(practice) == before
 
 
 def test_rollout_completes_its_commit_if_a_signal_arrives_during_the_commit(

@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.subject import subjects_on
+from corotui.cluster.subject import Part, subjects_on
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.parts import part_of
 from corotui.monitor.event_kinds import EventKind
@@ -40,8 +40,10 @@ def _is_corrected(event: RingEvent, later: Iterable[RingEvent]) -> bool:
     for other in later:
         if other.at - event.at > _SAME_FAULT:
             break
-        is_other_part = part_of(other.fields.code or "") is not part_of(event.fields.code or "")
-        if is_other_part and explains(_as_finding(other), _as_finding(event)):
+        part = part_of(other.fields.code or "")
+        if part is Part.NODE:
+            continue  # it explains everything on its node, but a slow boot can also follow the fencing for the fault
+        if part is not part_of(event.fields.code or "") and explains(_as_finding(other), _as_finding(event)):
             return True
     return False
 

@@ -116,3 +116,10 @@ def test_stopped_daemon_is_kept_only_if_its_start_has_failed(is_skipped: bool) -
     assert incident.has_failed_to_restart is is_skipped
     assert (incident.diagnosis is not None) is is_skipped
     assert ("Condition=/ready" in cause_text(incident)) is is_skipped
+
+
+@pytest.mark.parametrize("code", ["host-firewall", "packet-loss"])
+def test_cause_of_a_fencing_is_not_replaced_by_the_boot_that_follows(code: str) -> None:
+    found = ((replace(FIREWALL, code=code), 106), (replace(FIREWALL, code="start-blocked"), 120))
+    events = [replace(diagnosed_event(finding, ""), at=START + at) for finding, at in found]
+    assert with_kept_causes(analyse(log_set(ISOLATED + RETURNED)), events).incidents[0].diagnosis.code == code
