@@ -10,18 +10,22 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cli import exit_codes
-from corotui.cli.output import Output, finding_lines
+from corotui.cli.output import Output, finding_lines, remedies_lines, remedy_details
 from corotui.cli.prose import Prose
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
     PROBLEMS_ENDED,
+    UNEXPLAINED,
     Finding,
     Remedy,
+    Risk,
     Severity,
+    headline_of,
     in_brief,
     with_effects_folded,
-    without_guarded_commands,
+    without_own_commands,
+    worst_severity,
 )
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
@@ -35,7 +39,9 @@ NEXT = "next"
 """The value of --fix that takes the doctor's next steps."""
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."
-_FRAME_ROWS = 5  # the empty lines, the reference to the manual, the summary and the shell's prompt
+_FRAME_ROWS = 3  # an empty line, the reference to the manual and the shell's prompt
+_PROBLEM_ROWS = 12  # for the whole output about one problem
+_DETAILS_HINT = "Use -v for details."
 
 
 def print_diagnosis(
@@ -52,8 +58,11 @@ def print_diagnosis(
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     ordered = tuple(guidance.in_order(findings))
     shown = ordered if out.verbose else in_brief(with_effects_folded(ordered, guidance.finding))
-    if not out.verbose and not source:  # for files, corotui cannot run the fix
-        shown = tuple(map(without_guarded_commands, shown))
+    if guidance.finding is not None and shown[0].key == guidance.finding.key:
+        shown = (replace(shown[0], remedies=()), *shown[1:])  # they follow as the next step
+    is_brief = not out.verbose and not source  # for files, corotui cannot run the fix
+    if is_brief:
+        shown = tuple(map(_as_offered, shown))
     errors = [finding for finding in shown if finding.severity is Severity.ERROR]
     urgent = [finding for finding in shown if finding in errors or finding.code == CHANGE_INTERRUPTED]
     if guidance.finding is not None and urgent and shown[0] not in urgent:
@@ -77,38 +86,62 @@ def print_diagnosis(
             out.data(Prose(f"{out.mark('info')} {_UNPROVEN} {summary}"))
         out.findings(findings, title="")
         return
-    head = [Prose(guidance.outage)] if guidance.outage else []
-    steps = _next_step_lines(guidance)
+    head = [Prose(guidance.impact)] if guidance.impact else []
+    steps = _next_step_lines(guidance, is_verbose=out.verbose)
+    if steps and (len(shown) > 1 or out.verbose):
+        steps.insert(0, "")
     rows = _free_rows(out, [*head, *steps])
     is_long = guidance.finding is not None and _rows_of(out, shown) + len(shown) + 1 > rows
-    out.lines([*head, ""] if head else [])
+    out.lines(head)
     if is_long:
         _print_next_step_only(out, shown, rows)
+    elif len(shown) == 1 and is_brief:
+        used = sum(map(out.rows_needed, (*head, *steps, _DETAILS_HINT)))
+        out.findings([_fitted(out, shown[0], _PROBLEM_ROWS - used)], certainty=True)
     else:
         out.findings(urgent, certainty=True)
         out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
-    out.lines(["", *steps] if steps else [])
-    out.refer_to_manual([*urgent, *less_urgent])
-    fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
-    if is_long or shown != ordered:
-        summary += " Use -v for all evidence."
-    out.info(Prose(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable and not steps else summary))
+    out.lines(steps)
+    has_problem = is_brief and worst_severity(findings) in (Severity.ERROR, Severity.WARNING)
+    out.refer_to_manual([*urgent, *less_urgent], after=_DETAILS_HINT if has_problem else "")
+    if not has_problem:
+        out.info(Prose(f"{summary} {_DETAILS_HINT}" if shown != ordered and not out.verbose else summary))
+    if not source and not steps and any(finding.chosen_remedies for finding in findings):
+        out.info("Use `--fix CODE` to review and apply a fix.")
 
 
-def _next_step_lines(guidance: Guidance) -> list[str]:
+def _as_offered(finding: Finding) -> Finding:
+    """Return a finding without the commands of its fixes, and without a place that is not a line of a file."""
+    place = finding.place if ":" in finding.place else ""
+    return replace(finding, place=place, remedies=tuple(map(_in_outline, finding.remedies)))
+
+
+def _in_outline(remedy: Remedy) -> Remedy:
+    """The plan of a fix has the rest."""
+    if remedy.is_automatic and remedy.risk is Risk.NONE:
+        remedy = replace(remedy, consequence="")
+    return without_own_commands(remedy)
+
+
+def _next_step_lines(guidance: Guidance, *, is_verbose: bool) -> list[str]:
     finding = guidance.finding
     if finding is None:
         wait = f"Next step: {guidance.title}. `corotui doctor --fix {NEXT}` does that, and continues."
         return [Prose(wait)] if guidance.awaited else []
-    title = guidance.title
+    first, *others = finding.remedies
+    if not is_verbose:
+        first, *others = map(_in_outline, (first, *guidance.other_remedies))
+    step = f"Next step: {guidance.title}."
     if guidance.is_automatic:
-        return [Prose(f"Next step: {title}. Run `corotui doctor --fix {NEXT}`.")]
-    lines: list[str] = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor` again.")]
-    if guidance.alternative is None and finding.chosen_remedies:  # a retry, which needs the manual step first
-        lines = [Prose(f"Next step: {title}, as shown above. Then run `corotui doctor --fix {finding.code}`.")]
+        step += f" Run `corotui doctor --fix {NEXT}`."
+    elif guidance.alternative is None and finding.chosen_remedies:  # a retry, which needs the manual step first
+        step += f" Then run `corotui doctor --fix {finding.code}`."
+    else:
+        step += " Then run `corotui doctor` again."
+    lines = [Prose(step), *remedy_details(first, " " * 4)]
     if guidance.alternative is not None:
-        lines.append(Prose(f"If you cannot do that, run `corotui doctor --fix {finding.code}`."))
-    return lines
+        lines.append(Prose(f"If you cannot do that, run `corotui doctor --fix {finding.code}`:"))
+    return [*lines, *remedies_lines(others)]
 
 
 def _free_rows(out: Output, lines: Sequence[str]) -> float:
@@ -122,14 +155,18 @@ def _rows_of(out: Output, findings: Sequence[Finding]) -> int:
     return sum(out.rows_needed(line) for finding in findings for line in finding_lines(finding, " ", certainty=True))
 
 
+def _fitted(out: Output, finding: Finding, rows: float) -> Finding:
+    """Return a finding with as much of its evidence as fits. That of an unknown cause is all that there is."""
+    while finding.evidence and finding.code != UNEXPLAINED and _rows_of(out, [finding]) > rows:
+        finding = replace(finding, evidence=finding.evidence[:-1])
+    return finding
+
+
 def _print_next_step_only(out: Output, findings: Sequence[Finding], rows: float) -> None:
-    """Print the first finding, and as many headlines of the others as fit. A plan shows the commands of its fix."""
+    """Print the first finding, and as many headlines of the others as fit."""
     first, *others = findings
-    remedies = [_without_commands(remedy) if remedy.is_automatic else remedy for remedy in first.remedies[:2]]
-    first = replace(first, remedies=tuple(remedies))
-    if _rows_of(out, [first]) + 2 > rows:
-        first = replace(first, evidence=())
-    headlines = [replace(finding, why="", effects=(), evidence=(), remedies=()) for finding in others]
+    first = _fitted(out, first, rows - 2)
+    headlines = list(map(headline_of, others))
     while headlines and _rows_of(out, [first, *headlines]) + 2 > rows:
         headlines.pop()
     out.findings([first], certainty=True)
@@ -139,10 +176,6 @@ def _print_next_step_only(out: Output, findings: Sequence[Finding], rows: float)
         out.findings([headline], certainty=True)
     if omitted := dict.fromkeys(finding.code for finding in others[len(headlines) :]):
         out.data(Prose(f"Also: {format_list(list(omitted), most=3)}."))
-
-
-def _without_commands(remedy: Remedy) -> Remedy:
-    return replace(remedy, commands=(), manual_commands=(), undo="")
 
 
 def diagnosis_exit_code(findings: Sequence[Finding]) -> int:

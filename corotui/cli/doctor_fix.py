@@ -17,7 +17,7 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
-from corotui.cluster.finding import Finding, Remedy, in_brief, without_guarded_commands
+from corotui.cluster.finding import Finding, Remedy, in_brief, without_own_commands
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
@@ -97,12 +97,9 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
             await workflow.doctor.diagnose()
         chosen = _fixable_findings(workflow, args)
         plans.append(await workflow.fixes.plan(chosen))
-        shown = [replace(finding, remedies=tuple(map(beside_plan, finding.chosen_remedies))) for finding in chosen]
-        if not out.verbose:
-            shown = list(map(without_guarded_commands, shown))
-        out.findings([in_brief([finding])[0] for finding in shown], certainty=True)
+        out.findings([_with_fix(finding, is_verbose=out.verbose) for finding in chosen], certainty=True)
         out.data()
-        print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
+        print_plan(out, replace(plans[-1], commands=()))  # with -v, the findings above list the commands
         return Change(plans[-1], workflow.fixes.execute)
 
     async def run(gate: Gate) -> None:
@@ -114,6 +111,15 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
         out.important(workflow.state.error or outcomes[0].what)
         succeeded = False
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
+
+
+def _with_fix(finding: Finding, *, is_verbose: bool) -> Finding:
+    """Return a finding as it is shown above its plan. How to undo a fix cannot be looked up after the fix."""
+    remedies = []
+    for remedy in map(beside_plan, finding.chosen_remedies):
+        undo = "" if remedy.is_guarded else remedy.undo
+        remedies.append(remedy if is_verbose else replace(without_own_commands(remedy), undo=undo))
+    return replace(in_brief([finding])[0], remedies=tuple(remedies))
 
 
 def _has_worked(plan: FixPlan, outcome: Outcome) -> bool:

@@ -246,12 +246,12 @@ class Output:
             self.lines(lines)
             previous = len(lines)
 
-    def refer_to_manual(self, findings: Sequence[Finding]) -> None:
+    def refer_to_manual(self, findings: Sequence[Finding], *, after: str = "") -> None:
         """Write one line with the manual's pages for the most severe findings. Notes have no page."""
         problems = [finding for finding in findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
         problems.sort(key=lambda finding: finding.severity.rank)
         if problems and not self.quiet:
-            self.data(manual_hint(finding.code for finding in problems))
+            self.data(Prose(f"{after} {manual_hint(finding.code for finding in problems)}".lstrip()))
 
     def mark(self, severity: str) -> str:
         """Return the symbol for a severity."""
@@ -292,7 +292,7 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     diagnosis is certain or likely.
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
-    has_place = f". {finding.place} " in f". {finding.what}" or f"({finding.place})" in finding.what
+    has_place = f". {finding.place} ".lower() in f". {finding.what}".lower() or f"({finding.place})" in finding.what
     has_place = has_place or f" to {finding.place} " in finding.what
     place = "" if has_place else finding.place
     location = " ".join(part for part in (node, place) if part)
@@ -310,7 +310,12 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
         yield Prose(f"    - {item.text}  ({source})" if source else f"    - {item.text}")
     for cause in finding.ruled_out:
         yield Prose(f"    ruled out: {cause}")
-    for lines in dict.fromkeys(tuple(_remedy_lines(remedy)) for remedy in finding.remedies):
+    yield from remedies_lines(finding.remedies)
+
+
+def remedies_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
+    """Yield each distinct remedy with its details."""
+    for lines in dict.fromkeys(tuple(_remedy_lines(remedy)) for remedy in remedies):
         yield from lines
 
 
@@ -320,14 +325,19 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
         f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title and not remedy.pacemaker_change else ""
     )
     yield Prose(f"    fix: {remedy.title}{node}")
-    if remedy.full_consequence:
-        yield Prose(f"      {remedy.full_consequence.removesuffix('.')}.")
+    yield from remedy_details(remedy, " " * 6)
+
+
+def remedy_details(remedy: Remedy, indent: str) -> Iterator[str]:
+    """Yield the impact, the instructions and the commands of a remedy."""
+    if consequence := remedy.full_consequence.removesuffix("."):
+        yield Prose(f"{indent}{consequence}.")
     if remedy.manual:
-        yield Prose(f"      {remedy.manual}")
+        yield Prose(f"{indent}{remedy.manual}")
     if remedy.action is not None:
-        yield f"      {remedy.node or 'all'}: {action_text(remedy.action)}"
+        yield f"{indent}{remedy.node or 'all'}: {action_text(remedy.action)}"
     for command in remedy.shown_commands:
-        yield f"      {remedy.prompt} {command}"
+        yield f"{indent}{remedy.prompt} {command}"
 
 
 def action_text(action: RemedyAction) -> str:

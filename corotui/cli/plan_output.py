@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from corotui.changes.config.model import Plan, PlanStep
-from corotui.changes.config.plan.report import diffs_by_content
+from corotui.changes.config.plan.report import diffs_by_content, replaces_file, shown_conf
 from corotui.changes.quorum_device.plan import QdeviceStep
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
@@ -36,7 +36,7 @@ def warning_lines(out: Output, text: PlanText) -> list[str]:
 def print_text(out: Output, text: PlanText, *more: Sequence[str]) -> None:
     """Print a plan on stdout, with further paragraphs after its steps."""
     groups = _paragraphs(out, text, more)
-    if sys.stdout.isatty() and not _fits_terminal(out, groups):
+    if _overflows(out, groups):
         groups = _paragraphs(out, replace(text, steps=_run_together(text.steps)), more)
     out.lines(*groups)
     out.unseen_warnings = [] if _fits_terminal(out, groups) else warning_lines(out, text)
@@ -58,6 +58,10 @@ def _run_together(steps: Sequence[str]) -> list[str]:
     return lines
 
 
+def _overflows(out: Output, groups: Sequence[Sequence[str]]) -> bool:
+    return sys.stdout.isatty() and not _fits_terminal(out, groups)
+
+
 def _fits_terminal(out: Output, groups: Sequence[Sequence[str]]) -> bool:
     needed = 0
     for group in filter(None, groups):
@@ -68,17 +72,22 @@ def _fits_terminal(out: Output, groups: Sequence[Sequence[str]]) -> bool:
 def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_preview: bool = False) -> None:
     """Print the plan of a rollout or a fix, with its new file or its diffs.
 
-    `is_preview` is for `corotui plan`. It adds the refusals, and never omits a file to fit the terminal.
+    `is_preview` is for `corotui plan`. It adds the refusals, and never omits a file.
     """
     warnings = list(plan.warnings)
     files: dict[str, str] = {}
     details = command_lines(plan.commands)
     rollout = plan.rollout
+    is_new_file = False
     if rollout is not None:
         warnings += (*rollout.report.found, *rollout.warnings)
         files = {f"corosync.conf on {', '.join(names)}:": diff for diff, names in diffs_by_content(rollout).items()}
+        is_new_file = replaces_file(rollout) and not out.verbose
+        if is_new_file:
+            files = {"New corosync.conf:": "\n".join(shown_conf(rollout))}
         details += (*rollout.report.settings, *step_lines(rollout.report.steps))
     if plan.proposed_conf is not None:
+        is_new_file = True
         files = {"Proposed corosync.conf:": plan.proposed_conf.decode("utf-8", "replace")}
     steps = (*heading, *(plan.summary or ("Nothing to change.",)))
     text = PlanText(risks=warnings, steps=steps, details=details)
@@ -91,7 +100,7 @@ def print_plan(out: Output, plan: FixPlan, *, heading: Sequence[str] = (), is_pr
         refused = {refusal.sentence for refusal in refusals}
         text = replace(text, risks=[risk for risk in text.risks if risk not in refused])
         more.append([Prose(f"{out.mark('error')} {item.sentence} {item.next_step}".rstrip()) for item in refusals])
-    elif more and sys.stdout.isatty() and not out.verbose and not _fits_terminal(out, _paragraphs(out, text, more)):
+    elif more and not out.verbose and (is_new_file or _overflows(out, _paragraphs(out, text, more))):
         text = replace(text, steps=(*text.steps, "Use -v to see the new lines of corosync.conf."))
         more = []
     print_text(out, text, *more)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import takewhile
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
@@ -14,7 +13,7 @@ from corotui.cluster.text import lines_of
 from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes, render_stability
-from corotui.console.render.ring import render_ring
+from corotui.console.render.ring import render_membership, render_quorum_services
 from corotui.monitor.health import cluster_health
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
@@ -31,19 +30,26 @@ def ring_exit_code(ring: Ring) -> int:
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Sequence[RingEvent] = ()) -> None:
-    """Print a summary line and the diagnosed causes, then the overview, links and quorum device as in the console."""
+    """Print a summary line and the diagnosed causes, then the overview. Without services, or with -v, the links too."""
     context = out.context(now)
-    page = render_ring(replace(ring, findings=()), (), context)
-    # Only the console shows the events below the horizontal rule.
-    rows = takewhile(lambda row: row.line != context.rule(), page)
-    headline = textwrap.wrap(f"{cluster}: {ring_summary(ring)}", context.width, break_on_hyphens=False)
+    stability = lines_of(plain_text(render_stability(ring, context)))
+    summary = textwrap.wrap(f"{cluster}: {_headline(ring)}", context.width, break_on_hyphens=False)
     for event in causes:
-        headline += textwrap.wrap(_describe_cause(event), context.width, break_on_hyphens=False)
-    summary = [*headline, *textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring)]
-    summary += lines_of(plain_text(render_stability(ring, context)))
+        summary += textwrap.wrap(_describe_cause(event), context.width, break_on_hyphens=False)
+    summary += [*textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring), *stability]
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
-    out.lines(summary, _overview_lines(ring, context, out.verbose), lines_of(plain_text(rows).rstrip()))
+    overview = _overview_lines(ring, context, out.verbose)
+    render_rest = render_quorum_services if overview and not out.verbose else render_membership
+    rows = render_rest(ring, context)
+    out.lines(summary, overview, lines_of(plain_text(rows).rstrip()))
+
+
+def _headline(ring: Ring) -> str:
+    """The lines about the last hour follow, so an instability is repeated only if it is the only trouble."""
+    if len(make_overview(ring).troubles) > 1:
+        ring = replace(ring, stability=None)
+    return ring_summary(ring)
 
 
 def _describe_cause(event: RingEvent) -> str:

@@ -65,6 +65,8 @@ NODE_UNREACHABLE = "node-unreachable"
 """Finding code reported when a node is unreachable. `corotui doctor` exits with status 3 for this finding."""
 PEERS_NOT_CHECKED = "peers-not-checked"
 """Code of the note that corotui runs on a node, and knows some members only from the view of that node."""
+MEMBER_MISSING = "member-missing"
+"""Finding code for a node that is not in the membership."""
 COROSYNC_MISSING = "corosync-missing"
 """Finding code reported when corosync is not installed on a node."""
 HOST_FIREWALL = "host-firewall"
@@ -353,28 +355,34 @@ def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tu
 
 
 def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Return a diagnosis without what only -v shows. Beside an error, a note is only its headline."""
+    """Return a diagnosis without what only -v shows. Beside a problem, notes, risks and the past are headlines."""
     has_error = worst_severity(findings) is Severity.ERROR
+    has_problem = any(finding.role is Role.PROBLEM for finding in findings)
     brief = []
+    advised: set[Remedy] = set()
     for finding in findings:
-        if has_error and finding.severity is Severity.INFO:
-            brief.append(replace(finding, why="", evidence=(), remedies=(), ruled_out=()))
+        is_aside = has_problem and finding.role in (Role.RISK, Role.PAST) and finding.severity is not Severity.ERROR
+        if is_aside or (has_error and finding.severity is Severity.INFO):
+            brief.append(headline_of(finding))
         elif finding.code == UNEXPLAINED:
             brief.append(finding)  # the operator must find the cause in the evidence
         else:
-            brief.append(replace(finding, evidence=_deciding_evidence(finding), ruled_out=()))
+            remedies = tuple(remedy for remedy in finding.remedies if remedy.is_automatic or remedy not in advised)
+            advised.update(remedies)
+            brief.append(replace(finding, evidence=_deciding_evidence(finding), remedies=remedies, ruled_out=()))
     return tuple(brief)
 
 
-def without_guarded_commands(finding: Finding) -> Finding:
-    """Return a finding without the commands that only corotui should run."""
-    remedies = []
-    for remedy in finding.remedies:
-        if remedy.is_guarded:
-            remedies.append(replace(remedy, commands=(), manual_commands=(), undo=""))
-        else:
-            remedies.append(remedy)
-    return replace(finding, remedies=tuple(remedies))
+def headline_of(finding: Finding) -> Finding:
+    """Return a finding with only its first sentence."""
+    return replace(finding, why="", effects=(), evidence=(), remedies=(), ruled_out=())
+
+
+def without_own_commands(remedy: Remedy) -> Remedy:
+    """Return a remedy without what corotui runs itself."""
+    if not remedy.is_automatic:
+        return remedy
+    return replace(remedy, commands=(), manual_commands=(), action=None, undo="")
 
 
 def referring_to_doctor(finding: Finding) -> Finding:
@@ -397,7 +405,8 @@ def _deciding_evidence(finding: Finding) -> tuple[Evidence, ...]:
     merged = [
         Evidence(text, ", ".join(dict.fromkeys(names)) or None, source) for (text, source), names in nodes.items()
     ]
-    return tuple(merged[:_BRIEF_EVIDENCE])
+    is_settled = finding.certain and bool(finding.remedies) and finding.remedies[0].is_automatic
+    return tuple(merged[: 1 if is_settled else _BRIEF_EVIDENCE])  # otherwise the operator has to decide
 
 
 def by_severity(findings: Iterable[Finding]) -> tuple[Finding, ...]:

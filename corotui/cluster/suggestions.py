@@ -1,12 +1,14 @@
 """Adds the cluster's directory or host to the commands that messages suggest, so that they work when pasted.
 
 Planners and checks do not know how the operator has named the cluster. They put a command in backticks, without the
-cluster, and the interface completes it.
+cluster, and the interface completes it. The console shows a key instead, if one of its screens does the same.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
+from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
@@ -18,6 +20,11 @@ _SUGGESTION = regex(
     r"|recover|report|restart|restore|review|serve-metrics|set-login|standby|start|status|stop|unstandby|upgrade|watch"
     r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
 )
+_SCREEN_COMMAND = regex(
+    r"(?P<verb>\b[Rr]un )?(?<!`)`corotui (?P<name>doctor|why|review|status|fencing status)"
+    r"(?: --at [^`]*(?<=')| --fix [a-z-]+)?`(?! on )(?P<again> again)?"
+)
+_PAGE_COMMAND = regex(r"(?<!`)`corotui man ([a-z/-]+)`")
 _ACCEPTS_HOST = regex(r"`corotui (?:doctor|fencing status|report|review|status|watch|why)\b(?!.* --record)")
 _OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
 _NAMES_ITS_INPUT = regex(
@@ -31,6 +38,16 @@ def verbatim(line: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
+class Screen:
+    """A screen of the console."""
+
+    title: str
+    key: str
+    refresh_key: str = ""
+    """Set while the screen is shown, if it has a key that queries the nodes again."""
+
+
+@dataclass(frozen=True, slots=True)
 class Target:
     """How the operator has named a cluster."""
 
@@ -39,13 +56,32 @@ class Target:
     login_options: tuple[str, ...] = ()
     new_directory: str = ""
     """For a host: the directory in which a suggested change first saves the cluster."""
+    screens: Mapping[str, Screen] = field(default_factory=dict, compare=False)
+    """In the console: the screen that takes the place of each command."""
 
     def complete(self, text: str) -> str:
         """Return the text with this cluster in each suggested command that takes one."""
-        if self == NO_TARGET or "`corotui " not in text:
+        if "`corotui " not in text:
+            return text
+        if self.screens:
+            text = _SCREEN_COMMAND.sub(self._name_screen, text)
+            text = _PAGE_COMMAND.sub(r"`:man \1`", text)
+        if self == NO_TARGET:
             return text
         text = text.replace(_OWN_CONF, f"`corotui conf check {command(f'{self.place}/corosync.conf')}")
         return _SUGGESTION.sub(self._complete_command, text)
+
+    def _name_screen(self, suggestion: re.Match[str]) -> str:
+        screen = self.screens.get(suggestion["name"])
+        if screen is None:
+            return suggestion[0]
+        again = suggestion["again"] or ""
+        if suggestion["verb"] is None:
+            return f"{screen.title} (key {screen.key}){again}"
+        verb = "Press" if suggestion["verb"] == "Run " else "press"
+        if screen.refresh_key:
+            return f"{verb} {screen.refresh_key}"
+        return f"{verb} {screen.key} ({screen.title}){again}"
 
     def _complete_command(self, suggestion: re.Match[str]) -> str:
         if suggestion[1] is None or _NAMES_ITS_INPUT.search(suggestion[0]):

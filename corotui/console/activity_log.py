@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import field, replace
 from functools import partial
+from math import inf
 from typing import Literal
 
 from corotui.classes import dataclass
@@ -79,8 +80,6 @@ class LogEntry:
     """An identifier that is equal for the same command on different nodes, so that their log entries can be merged."""
     is_summary: bool = False
     """True if `text` summarizes a script instead of quoting the command."""
-    purpose: str = "ran a command on"
-    """What is shown before the node names, instead of the command, unless the operator has asked for commands."""
 
     @property
     def failed(self) -> str:
@@ -120,7 +119,6 @@ class ActivityLog:
         """Rises with every change of the entries."""
         self.entries: list[LogEntry] = []
         self._running: dict[tuple[str, int], LogEntry] = {}
-        self._steps: dict[str | None, str] = {}  # the running step of each node; None is the whole cluster
 
     def add_event(self, event: Event) -> None:
         """Add an event to the log.
@@ -128,9 +126,6 @@ class ActivityLog:
         This method must be fast, because it is called for every line that a build prints.
         """
         self.version += 1
-        if isinstance(event, StepChanged):
-            is_active = event.state in (ProgressState.RUNNING, ProgressState.WAITING)
-            self._steps[event.node] = event.step if is_active else ""
         match event:
             case CommandStarted():
                 self._command_started(event)
@@ -153,12 +148,12 @@ class ActivityLog:
     def has_running(self) -> bool:
         return bool(self._running)
 
-    def commands(self, *, with_output: bool = True) -> list[LogEntry]:
-        """Return the commands, plus the latest output line while a command is running. Messages are left out."""
-        kept = [entry for entry in self.entries if entry.kind == "command"]
-        if with_output and self._running and self.entries and self.entries[-1].kind == "output":
-            kept.append(self.entries[-1])
-        return kept
+    @property
+    def latest_output(self) -> list[LogEntry]:
+        """The last line that a running command has printed, if any."""
+        outputs = [entry for entry in self.entries[-_MERGE_DEPTH:] if entry.kind == "output"]
+        started = min((entry.timestamp for entry in self._running.values() if not entry.is_summary), default=inf)
+        return [entry for entry in outputs[-1:] if entry.timestamp >= started]
 
     def append(self, entry: LogEntry) -> None:
         """Add an entry, and drop the oldest entries if the log is full."""
@@ -186,8 +181,6 @@ class ActivityLog:
                 text += f"  (+{len(lines_of(event.script))} lines)" if event.script else ""
             entry = LogEntry("command", event.at, text, (event.node,), full_command=full_command, merge_key=merge_key)
             entry.is_summary = bool(summary)
-            if step := self._steps.get(event.node) or self._steps.get(None):
-                entry.purpose = f'step "{step}" on'
             self.append(entry)
             self._forget_old_scripts()
         entry.running.add(run)
@@ -242,10 +235,9 @@ def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: 
 
 def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_width: int) -> StyledLine:
     names = format_node_names(entry.nodes, node_count)
-    if entry.is_summary or (entry.kind == "command" and not context.shows_commands):
-        text = entry.text if entry.is_summary else entry.purpose
+    if entry.is_summary:
         names = f"{node_count} nodes" if names == "all" else names
-        return StyledLine(faint(f"{text} {names}  "), _render_outcome(entry, context))
+        return StyledLine(faint(f"{entry.text} {names}  "), _render_outcome(entry, context))
     nodes = StyledLine(StyledLine(names).pad(name_width), "  ")
     if entry.kind == "command":
         return spread(StyledLine(nodes, entry.text), _render_outcome(entry, context), context.width)
@@ -281,21 +273,19 @@ def render_meaning(text: str, context: RenderContext) -> list[Row]:
     return sections(*(context.note(*lines) for lines in descriptions))
 
 
-_MIN_HEIGHT = 3  # lines of the log while it has the focus or shows a failure
+_MIN_HEIGHT = 3  # lines of the log while it has the focus
 
 
 class LogPane(RowList):
-    """Describes the last command on one line. It grows if that command failed, and shows the commands once opened.
+    """Shows the commands once it is opened. Until then, it has one line while a command prints something.
 
     The operator can also enlarge the log to half or nearly all of the screen.
     """
 
-    DEFAULT_CSS = "LogPane { height: 1; }"
+    DEFAULT_CSS = "LogPane { height: 0; }"
 
     follows = True
     _size_level = 0
-    shows_failure = False
-    """True if the last command failed."""
     _shown: object = None
 
     @property
@@ -304,19 +294,18 @@ class LogPane(RowList):
         return self._size_level > 0
 
     @property
-    def is_line(self) -> bool:
-        """True if the log is collapsed to a single line."""
-        return not (self.is_enlarged or self.has_focus or self.shows_failure)
+    def is_open(self) -> bool:
+        return self.is_enlarged or self.has_focus
 
     def cycle_size(self) -> None:
-        """Switch the log to the next size: one line, half of the screen, or nearly all of it."""
+        """Switch the log to the next size: closed, half of the screen, or nearly all of it."""
         self._size_level = (self._size_level + 1) % 3
 
     def set_screen_height(self, height: int) -> None:
         """Set the height of the log for a screen of `height` lines."""
-        small = 1 if self.is_line else max(_MIN_HEIGHT, (height - 12) // 4)
+        small = max(_MIN_HEIGHT, (height - 12) // 4)
         lines = (small, max(small, height // 2), max(small, height - 8))[self._size_level]
-        self.styles.height = max(1, min(lines, height - 5))
+        self.styles.height = max(1, min(lines, height - 5)) if self.is_open else min(1, len(self._all_rows))
         self.styles.scrollbar_size_vertical = 1 if self.is_enlarged else 0
 
     def on_resize(self) -> None:
@@ -326,14 +315,14 @@ class LogPane(RowList):
         """Show the newest entries. `node_count` is the number of nodes in the cluster."""
         if self.display:
             context = self.style_context.render_context(self.content_width - (not self.is_enlarged))
-            context = replace(context, shows_commands=self.is_enlarged or self.has_focus)
             # Lazy rows are never equal, so each new list would be drawn again. Only a running command shows an age.
             now = context.now if activity_log.has_running else 0.0
-            shown = (activity_log.version, replace(context, now=now), node_count, with_output)
+            shown = (activity_log.version, replace(context, now=now), node_count, with_output, self.is_open)
             if shown == self._shown:
                 return
             self._shown = shown
-            entries = activity_log.entries if context.shows_commands else activity_log.commands(with_output=with_output)
-            last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
-            self.shows_failure = last is not None and bool(last.failures)
+            entries = activity_log.entries
+            if not self.is_open:
+                entries = activity_log.latest_output if with_output else []
             self.set_rows(render_log(entries, context, node_count))
+            self.set_screen_height(self.app.size.height)

@@ -90,6 +90,9 @@ def run_command(screen: CommandScreen, text: str) -> None:
     if command.lower() == "reboot":
         open_reboot(screen.console, argument.split())
         return
+    if command.lower() == "man":
+        _open_manual(screen.console, argument.strip())
+        return
     if _run_action(screen.console, command.lower(), argument.split()):
         return
     found = search(all_entries(screen), text) if text.strip() else []
@@ -99,6 +102,12 @@ def run_command(screen: CommandScreen, text: str) -> None:
         screen.console.show_message(
             f"Unknown command {text!r}. Press ^p to search for a command, or ? to list the keys."
         )
+
+
+def _open_manual(console: Session, topic: str) -> None:
+    from corotui.console.dialogs.manual import manual_dialog  # the Markdown parser is slow to import
+
+    console.open_dialog(manual_dialog(topic))
 
 
 def _run_action(console: Session, command: str, words: Sequence[str]) -> bool:

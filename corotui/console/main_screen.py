@@ -25,11 +25,20 @@ from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS, key_table
 from corotui.console.keys import KeyBinding, KeyScope, default_key, with_own_keys
-from corotui.console.navigation import OVERVIEW, SETUP_STEPS, TABS, ExtraPane, render_tabs, screen_of, screen_order
+from corotui.console.navigation import (
+    OVERVIEW,
+    SETUP_STEPS,
+    TABS,
+    ExtraPane,
+    render_tabs,
+    screen_of,
+    screen_order,
+    screens_by_command,
+)
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
-from corotui.console.render.layout import Row, StyledLine, mark
+from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, plain_text
 from corotui.console.render.progress import describe_wait
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
@@ -306,7 +315,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._step_list.display = width >= needed and not self.pane.needs_full_width
         for rule in (self._tabs, self.footer_rule):
             rule.display = height >= LOG_MIN_HEIGHT
-        self._log_rule.display = height >= LOG_MIN_HEIGHT and not self.log_pane.is_line
+        self._log_rule.display = height >= LOG_MIN_HEIGHT and self.log_pane.is_open
         self.log_pane.display = height >= LOG_MIN_HEIGHT or self.log_pane.is_enlarged
         self.log_pane.set_screen_height(height)
 
@@ -323,21 +332,31 @@ class MainScreen(ConsolePart, Screen[None]):
         console = self.console
         state = self.console.state
         style_context = self.style_context
+        chosen = self._chosen_global_keys
+        style_context.screens = screens_by_command(self._wanted, chosen, self._chosen_pane_keys.get("r", "r"))
         context = style_context.render_context(self.app.size.width)
-        self._header.show(render_header(state, context, console.overview, readonly=console.readonly))
-        tabs = render_tabs(self._wanted, self._chosen_global_keys, context.width - 1, ascii=style_context.ascii)
+        has_fencing = Step.FENCING in state.setup_steps
+        tabs = render_tabs(self._wanted, chosen, context.width - 1, ascii=style_context.ascii, has_fencing=has_fencing)
         self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
         self.pane.update_content()
-        was_line = self.log_pane.is_line
+        self._header.show(self._render_header(context))
         has_own_log = self.pane.row_list.follows
         self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes), with_output=not has_own_log)
-        if self.log_pane.is_line is not was_line:
-            self._apply_breakpoints()
         self.update_key_hints()
         if self._menu is not None and self._menu.is_mounted:
             self._menu.update_reasons(self._pane_keys())
+
+    def _render_header(self, context: RenderContext) -> StyledLine:
+        return render_header(
+            self.console.state,
+            context,
+            self.console.overview,
+            readonly=self.console.readonly,
+            has_cause=self._wanted not in (OVERVIEW, "doctor"),  # these screens show it themselves
+            shown=lambda: plain_text(self.pane.row_list.rows[: self.pane.last_size.height]),
+        )
 
     def _render_change(self, state: WorkflowState) -> None:
         """Show the last error, and the deviations and the wait of a running change, unless the pane shows them."""
@@ -367,7 +386,10 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def update_key_hints(self) -> None:
         """Update the footer for the current pane and selection."""
-        always_shown = [key for key in self.global_keys if key.key in ("full_stop", "question_mark")]
+        wanted = ["full_stop", "question_mark"]
+        if self.message_bar.failure and not self.log_pane.is_open:
+            wanted.append("l")  # the log has the command that failed
+        always_shown = [key for key in self.global_keys if key.key in wanted]
         self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
     # Keys and mouse

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
+from corotui.cluster.suggestions import Screen
 from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
@@ -34,6 +35,26 @@ TABS = (
     Tab(SETUP, "6"),
     Tab(Step.FENCING, "7"),
 )
+_COMMANDS = {
+    "status": OVERVIEW,
+    "doctor": "doctor",
+    "why": "incidents",
+    "review": "review",
+    "fencing status": Step.FENCING,
+}
+_REFRESHED = ("doctor", "incidents", "review")
+
+
+def screens_by_command(pane: str, chosen: Mapping[str, str], refresh_key: str) -> dict[str, Screen]:
+    """Return the screen that answers the same question as each command. `chosen` has the operator's keys."""
+    screens = {}
+    for command, name in _COMMANDS.items():
+        default = next(tab.key for tab in TABS if tab.name == name)
+        key = chosen.get(default, default)
+        if key != NO_KEY:
+            refresh = display_key(refresh_key, ascii=True) if name == pane and name in _REFRESHED else ""
+            screens[command] = Screen(name.capitalize(), display_key(key, ascii=True), refresh)
+    return screens
 
 
 def screen_order(state: WorkflowState) -> tuple[str, ...]:
@@ -47,16 +68,19 @@ def screen_of(pane: str) -> str:
     return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
-def render_tabs(pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool) -> list[tuple[str, StyledLine]]:
+def render_tabs(
+    pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool, has_fencing: bool
+) -> list[tuple[str, StyledLine]]:
     """Return the parts of the navigation line, each with the default key that a click presses, or "".
 
     `chosen` has the operator's keys. A narrow line shows no keys.
     """
     current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
     parts: list[tuple[str, StyledLine]] = []
+    tabs = [tab for tab in TABS if has_fencing or tab.name != Step.FENCING]
     for has_keys in (True, False):
         parts = []
-        for tab in TABS:
+        for tab in tabs:
             key = chosen.get(tab.key, tab.key)
             shown_key = f"{display_key(key, ascii=ascii)} " if has_keys and key != NO_KEY else ""
             title = tab.name.capitalize()

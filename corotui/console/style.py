@@ -18,7 +18,7 @@ from textual.strip import Strip
 from textual.theme import BUILTIN_THEMES, Theme
 
 from corotui.classes import dataclass
-from corotui.cluster.suggestions import NO_TARGET, Target
+from corotui.cluster.suggestions import NO_TARGET, Screen, Target
 from corotui.console.keymap.reader import keymap_file, read_keymap
 from corotui.console.keys import Keymap
 from corotui.console.render.layout import Piece, RenderContext, StyledLine, StyleName, to_ascii
@@ -149,10 +149,12 @@ class StyleContext:
     """True if the output must be pure ASCII."""
     target: Target = NO_TARGET
     """The open cluster, for suggested commands."""
+    screens: Mapping[str, Screen] = field(default_factory=dict)
+    """The screens that take the place of suggested commands."""
 
     def render_context(self, width: int) -> RenderContext:
         """Return a context for rendering lines of `width` cells."""
-        return RenderContext(max(1, width), self.now(), self.target)
+        return RenderContext(max(1, width), self.now(), replace(self.target, screens=self.screens))
 
     def to_strip(
         self, line: StyledLine, width: int, *, first: Piece | None = None, background: Style | None = None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -29,10 +28,11 @@ from corotui.monitor.stability.model import (
 )
 from corotui.monitor.stability.observation import describe_observation
 from corotui.monitor.stability.text import describe_disturbance
-from corotui.monitor.stability.timeline import Axis, Timeline, make_axis, make_timeline
+from corotui.monitor.stability.timeline import SPANS, Axis, Timeline, fitting_span, make_axis, make_timeline
 
-SPANS: Final = {"hour": 3600.0, "day": 86400.0, "week": WEEK}
+_CHOICES: Final = {"fit": 0.0, "hour": 3600.0, "day": 86400.0, "week": WEEK}
 _RELOAD = 600.0  # seconds; in between, monitoring has all that the history adds
+_REFIT = 10.0  # seconds
 _MAX_NODES = 3  # whose activity is read for one moment
 _FAILED_ACTION = 30.0  # seconds before a failed action that are examined
 _NOTHING = RingPast()
@@ -43,7 +43,9 @@ class TimelineView:
 
     def __init__(self, console: Session) -> None:
         self._console = console
-        self._spans = deque(SPANS)
+        self._choice = "fit"
+        self._fit = (_NOTHING, 0.0, SPANS[0])  # the past and the time that the span was fitted to
+        self._week: RingPast | None = None
         self.cursor: float | None = None
         """The selected moment, or None for the present."""
         self._stored = _NOTHING
@@ -55,29 +57,53 @@ class TimelineView:
         """Sentences about what the machines were doing at the cursor."""
 
     @property
-    def span(self) -> str:
-        """A key of `SPANS`."""
-        return self._spans[0]
+    def span(self) -> float:
+        """The seconds that the timeline shows."""
+        return _CHOICES[self._choice] or self._fit[2]
 
     @property
-    def next_span(self) -> str:
-        return self._spans[1]
+    def next_choice(self) -> str:
+        """The name of the span that `change_span` selects."""
+        if self._choice == "fit":
+            return "day" if self.span == _CHOICES["hour"] else "hour"
+        return next((name for name, span in _CHOICES.items() if span > self.span), "fit")
 
     def change_span(self) -> None:
-        self._spans.rotate(-1)
+        self._choice = self.next_choice
+
+    @property
+    def _live(self) -> RingPast:
+        ring = self._console.state.ring
+        return ring.stability.past if ring is not None and ring.stability is not None else _NOTHING
 
     @property
     def past(self) -> RingPast:
         """All that is known about the period that was loaded last."""
-        ring = self._console.state.ring
-        live = ring.stability.past if ring is not None and ring.stability is not None else _NOTHING
+        live = self._live
         if self._merged[0] is not self._stored or self._merged[1] is not live:
             self._merged = (self._stored, live, merged_past(self._stored, live))
         return self._merged[2]
 
-    def render(self, ring: Ring, context: RenderContext, height: int) -> list[Row]:
-        """Return the timeline in `height` rows. Below it is the selected moment, or else the legend."""
-        span = SPANS[self.span]
+    def _fit_span(self, now: float) -> None:
+        """Choose the span from the live past and the history. It stays the same while the cursor is in use."""
+        if self._week is None:
+            self._week = _NOTHING
+            self._console.background.start_watch(f"week-{id(self)}", partial(self._read_week, now))
+        live = self._live
+        is_due = now - self._fit[1] >= _REFIT or live.disturbances != self._fit[0].disturbances
+        if is_due and self.cursor is None:
+            self._fit = (live, now, fitting_span(merged_past(self._week, live), now))
+
+    async def _read_week(self, now: float) -> None:
+        week = await asyncio.to_thread(stored_past, self._console.workflow.directory, now - WEEK, now, WEEK)
+        self._week = RingPast(week.disturbances, week.observed, services=week.services)
+        self._fit = (_NOTHING, 0.0, self._fit[2])
+        self._console.request_frame()
+
+    def render(self, ring: Ring, context: RenderContext, height: int, limit: int) -> list[Row]:
+        """Return the timeline, with the selected moment or the legend below it. See `render_timeline` for the sizes."""
+        self._fit_span(context.now)
+        span = self.span
         is_old = self.cursor is not None and self.cursor < context.now - 0.98 * span
         until = self.cursor + span / 2 if self.cursor is not None and is_old else context.now
         axis = make_axis(until, span, timeline_cells(context.width))
@@ -86,10 +112,11 @@ class TimelineView:
         if self._built is None or self._built[0] is not past or self._built[1].axis != axis:
             nodes = [view.name for view in ring.nodes]
             self._built = past, make_timeline(past, nodes, (link.link for link in ring.links), axis, context.now)
-        below = [render_legend()] if self.cursor is None else self._render_moment(self.cursor, context)
+        timeline = self._built[1]
+        below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
-        room = height - len(below) - (self.cursor is not None)
-        return [*render_timeline(self._built[1], room, context.now, self.cursor), *below]
+        rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))
+        return [*rows, *below]
 
     def _load(self, axis: Axis, now: float) -> None:
         if self._loaded is not None:

@@ -12,7 +12,7 @@ from dataclasses import field, replace
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.finding import MEMBER_MISSING, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, LinkScope
@@ -128,6 +128,12 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
             links=(outage.link,),
         )
+
+
+def without_links_of_absent_nodes(findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings without the failed links of a node that is not a member, which say nothing more."""
+    absent = {finding.node for finding in findings if finding.code == MEMBER_MISSING}
+    return [finding for finding in findings if finding.code != LINK_DOWN or finding.node not in absent]
 
 
 def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:

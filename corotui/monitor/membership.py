@@ -12,6 +12,7 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.finding import (
+    MEMBER_MISSING,
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
     SEPARATE_RINGS,
@@ -125,7 +126,7 @@ def _absent_peers(without_ssh: Sequence[str], main: Partition | None) -> list[Fi
     if main is None:
         return []
     absent = [name for name in without_ssh if name not in main.members]
-    return [_error("member-missing", name, f"{name} is not a cluster member.") for name in absent]
+    return [_error(MEMBER_MISSING, name, f"{name} is not a cluster member.") for name in absent]
 
 
 def unchecked_findings(ring: Ring) -> list[Finding]:
@@ -361,7 +362,7 @@ def membership_findings(
     for name in sorted(set(expected) - set(reference.members) - silent):
         own = next((part for part in parts if name in part.reporters), None)
         own_view = f" Its own partition has {format_count(len(own.members), 'member')}." if own else ""
-        findings.append(_error("member-missing", name, f"{name} is not in the partition of {members}.{own_view}"))
+        findings.append(_error(MEMBER_MISSING, name, f"{name} is not in the partition of {members}.{own_view}"))
     findings += [
         Finding(
             Severity.ERROR,

@@ -117,7 +117,10 @@ def test_each_entry_of_finding_pages_leads_from_a_code_to_a_page() -> None:
 
 @pytest.mark.parametrize(
     ("severity", "expected"),
-    [(Severity.ERROR, ["See `corotui man no-quorum` and `corotui man review.md`."]), (Severity.INFO, [])],
+    [
+        (Severity.ERROR, ["Use -v for details. See `corotui man no-quorum` and `corotui man review.md`."]),
+        (Severity.INFO, []),
+    ],
 )
 def test_diagnosis_names_pages_of_its_problems_in_one_line(
     severity: Severity, expected: list[str], capsys: pytest.CaptureFixture[str]

@@ -11,6 +11,8 @@ import pytest
 from corotui.changes.reboot.plan_text import quoted_command
 from corotui.cli.definitions import COMMANDS
 from corotui.cluster.suggestions import Target
+from corotui.console.keys import NO_KEY
+from corotui.console.navigation import screens_by_command
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from tests.support.code_structure import CHECKOUT
@@ -102,3 +104,22 @@ def test_operators_own_command_is_shown_as_it_runs(line: str) -> None:
     text = Target("db").complete(f"{quoted_command(line)} failed. Run `corotui doctor`.")
     assert line in text
     assert "`corotui doctor db`" in text
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("Run `corotui why --at '2027-01-01 15:02:57'` for the details.", "Press 4 (Incidents) for the details."),
+        ("`corotui review` proposes a value.", "Review (key F5) proposes a value."),
+        ("Repair it, then run `corotui doctor` again.", "Repair it, then press r."),
+        ("See `corotui man no-quorum`.", "See `:man no-quorum`."),
+        ("Run `corotui doctor --prove`.", "Run `corotui doctor db --prove`."),
+        ("Run `corotui why --from FILE`.", "Run `corotui why --from FILE`."),
+        ("Run `corotui review` on each node.", "Run `corotui review db` on each node."),
+        ("Run `corotui status`.", "Run `corotui status db`."),
+        ("The job runs ``corotui doctor``.", "The job runs ``corotui doctor``."),
+    ],
+)
+def test_console_shows_a_key_for_a_command_that_one_of_its_screens_replaces(text: str, expected: str) -> None:
+    screens = screens_by_command("doctor", {"5": "f5", "1": NO_KEY}, "r")
+    assert Target("db", screens=screens).complete(text) == expected

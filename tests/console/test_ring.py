@@ -198,7 +198,7 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
     with RingHistory(directory) as history:
         history.write(HistoryEntry(Watched(NOW - 1000, NOW, NOW), samples, ()))
     async with ring_screen(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as ui:
-        await ui.press("down", "enter")
+        await ui.press("c", "down", "enter")
         await ui.until(lambda: "█" in ui.words)
         assert "▁ ▇▁" in ui.words  # 40 % lost
         await ui.press("c")
@@ -277,7 +277,7 @@ async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Dire
     encrypted = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
     views = [replace(view, settings=encrypted) for view in views]
     async with ring_screen(replace(state(directory), ring=merge_views(views, EXPECTED))) as ui:
-        assert Need.NOTHING.words[:30] in ui.words
+        assert "corosync 3.2" not in ui.words
 
 
 async def test_console_shows_progress_of_an_operation_started_later_by_another_process(

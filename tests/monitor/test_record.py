@@ -60,7 +60,7 @@ def worst_marks(past: RingPast) -> dict[str, Mark]:
 
 def test_switch_outage_marks_every_lane_and_counts_one_loss_of_quorum() -> None:
     past = past_of(**switch_outage())
-    assert worst_marks(past) == dict.fromkeys((*NAMES, "link 0"), Mark.DOWN)
+    assert worst_marks(past) == dict.fromkeys((*NAMES, "link 0", "quorum"), Mark.DOWN)
     (loss,) = of_kind(past, DisturbanceKind.QUORUM_LOST)
     assert (loss.nodes, loss.seconds, loss.is_planned) == ((), 20.0, False)
     assert [item.cause for item in of_kind(past, DisturbanceKind.TOKEN_LOST)] == [DisturbanceCause.NETWORK]

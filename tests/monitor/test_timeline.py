@@ -15,11 +15,14 @@ from corotui.monitor.stability.model import (
     WEEK,
     Disturbance,
     DisturbanceKind,
+    Interval,
+    IntervalKind,
     Period,
     RingPast,
+    RingReading,
     ServiceTransition,
 )
-from corotui.monitor.stability.timeline import Axis, Mark, make_axis, make_timeline
+from corotui.monitor.stability.timeline import Axis, Mark, fitting_span, make_axis, make_timeline
 from tests.support.ring_logs import write
 from tests.support.stability import failed_link, generated_past, paused
 
@@ -44,6 +47,7 @@ def test_disturbance_marks_only_the_lane_that_is_behind_it() -> None:
         "node3": "----------",
         "link 0": "--------oo",
         "link 1": "---ooo----",
+        "quorum": "----------",
     }
 
 
@@ -76,7 +80,71 @@ def test_sixteen_nodes_fit_and_the_disturbed_one_keeps_its_lane(width: int, heig
     lines = plain_text(render_timeline(timeline, height, 9000)).splitlines()
     assert len(lines) <= height
     assert max(map(len, lines)) <= width
-    assert [line.split()[0] for line in lines if "✗" in line] == ["node14"]
+    assert [line.split()[0] for line in lines if "✗" in line and not line.startswith("token")] == ["node14"]
+
+
+def lane_names(past: RingPast, nodes: tuple[str, ...], height: int, **options: int) -> list[str]:
+    timeline = make_timeline(past, nodes, (0, 1), Axis(0, 60, 10), 599)
+    return [row.line.plain[:16].strip() for row in render_timeline(timeline, height, 599, **options)[1:]]
+
+
+def test_lanes_with_trouble_exceed_the_height_and_calm_ones_are_folded() -> None:
+    nodes = tuple(f"node{number}" for number in range(1, 9))
+    lost = tuple(Disturbance(DisturbanceKind.ABSENCE, 60 * number, 30, (f"node{number}",)) for number in (2, 3, 5, 8))
+    past = RingPast((*lost, failed_link("node1", 1, 500, 20)), dict.fromkeys(nodes, (Period(0, 600),)))
+    troubled = ["node2", "node3", "node5", "node8", "link 1", "quorum"]
+    assert lane_names(past, nodes, 4) == troubled
+    assert lane_names(past, nodes, 9) == ["node2", "node3", "node5", "4 other nodes", "node8", "link 0", *troubled[4:]]
+    assert lane_names(past, nodes, 4, limit=5) == ["node2", "node3", "node5", "3 more"]
+
+
+def test_equal_lanes_share_a_row_if_the_screen_has_none_left() -> None:
+    nodes = tuple(f"node{number}" for number in range(1, 33))
+    past = RingPast((Disturbance(DisturbanceKind.ALL_DOWN, 200),), dict.fromkeys(nodes, (Period(200, 600),)))
+    assert lane_names(past, nodes, 5, limit=12) == ["32 nodes", "quorum"]
+
+
+def without_quorum(node: str, since: float, until: float, **options: bool) -> Interval:
+    return Interval(IntervalKind.NO_QUORUM, (node,), since, until, **options)
+
+
+def test_quorum_is_down_only_while_no_node_has_it() -> None:
+    alone = without_quorum("node3", 70, 599, has_ended=False)
+    assert lanes(RingPast(observed=OBSERVED, intervals=(alone,)))["quorum"] == "----------"
+    assert lanes(RingPast(observed={"node3": OBSERVED["node3"]}, intervals=(alone,)))["quorum"] == "-........."
+    others = tuple(without_quorum(node, 310, 590, has_ended=False) for node in NAMES[:2])
+    lost = (Disturbance(DisturbanceKind.QUORUM_LOST, 310),)
+    assert lanes(RingPast(lost, OBSERVED, intervals=(alone, *others)))["quorum"] == "-----ooooo"
+
+
+def test_restarted_node_that_cannot_join_is_not_planned() -> None:
+    stop = (Disturbance(DisturbanceKind.ABSENCE, 118, None, ("node3",), is_planned=True),)
+    alone = without_quorum("node3", 121, 599, has_onset=False, has_ended=False)
+    assert lanes(RingPast(stop, OBSERVED, intervals=(alone,)))["node3"] == "-poooooooo"
+
+
+@pytest.mark.parametrize(
+    ("observed", "troubles", "span"),
+    [
+        (120, (), 300),
+        (3600, (), 3600),
+        (WEEK, (), WEEK),
+        (WEEK, (90,), 300),
+        (WEEK, (90, 1500, 20_000), 1800),
+        (WEEK, (3590,), 3600),
+        (WEEK, (20_000, 300_000), 12 * 3600),
+        (3600, (300_000,), 3600),
+    ],
+)
+def test_span_fits_the_trouble_or_the_observed_time(observed: float, troubles: tuple, span: float) -> None:
+    losses = tuple(Disturbance(DisturbanceKind.TOKEN_LOST, WEEK - age) for age in reversed(troubles))
+    assert fitting_span(RingPast(losses, {"node1": (Period(WEEK - observed, WEEK),)}), WEEK) == span
+
+
+def test_usual_waits_for_the_token_are_not_drawn() -> None:
+    readings = (RingReading(30, 0.7), RingReading(200, 2.2))
+    past = RingPast(observed=OBSERVED, readings=readings, timeout=3.65)
+    assert make_timeline(past, NAMES, (), Axis(0, 60, 10), 599).waits == (None, None, None, 2.2, *[None] * 6)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.session import open_workflow
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Finding, Severity, worst_severity
+from corotui.cluster.finding import Finding, Severity, without_own_commands, worst_severity
 from corotui.cluster.phrasing import format_count
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
@@ -117,7 +117,7 @@ async def check(args: argparse.Namespace, out: Output) -> int:
 def _without_commands(finding: Finding, *, is_applied: bool) -> Finding:
     """Return a finding that says what runs its fix, instead of listing the commands."""
     manual = f"{'`corotui apply`' if is_applied else 'The key f in the console'} runs this fix. -v shows its commands."
-    remedies = [replace(remedy, commands=(), undo="", manual=manual) for remedy in finding.chosen_remedies]
+    remedies = [replace(without_own_commands(remedy), manual=manual) for remedy in finding.chosen_remedies]
     return replace(finding, remedies=tuple(remedies) or finding.remedies)
 
 
@@ -168,9 +168,9 @@ async def network(args: argparse.Namespace, out: Output) -> int:
     )
     page = render_network(replace(state, findings_by_step={}), out.context())
     out.lines([row.line.plain.rstrip() for row in page])
-    out.findings(
-        [finding for finding in findings if finding.severity is not Severity.OK and not finding.cause], title=""
-    )
+    listed = [finding for finding in findings if finding.severity is not Severity.OK and not finding.cause]
+    brief = [_without_commands(finding, is_applied=finding in fixable_errors(state)) for finding in listed]
+    out.findings(listed if out.verbose else brief, title="")
     return _conclude(findings, failed, out)
 
 

@@ -31,7 +31,16 @@ from corotui.errors import UsageError, WorkError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.health import cluster_health, ring_document
 from corotui.monitor.history.fill import replay_since
-from corotui.monitor.history.store import Gap, HistoryReader, gaps, past_ring, read_history, ring_of, views_of
+from corotui.monitor.history.store import (
+    Gap,
+    HistoryReader,
+    gaps,
+    past_ring,
+    read_history,
+    ring_of,
+    stored_past,
+    views_of,
+)
 from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
@@ -39,7 +48,7 @@ from corotui.monitor.resource_events import outages_in
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import describe_missed, loss_events, with_losses
-from corotui.monitor.stability.timeline import Axis, make_axis, make_timeline
+from corotui.monitor.stability.timeline import SPANS, make_axis, make_timeline, span_since
 from corotui.monitor.suspensions import Suspensions
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.workflow import Workflow
@@ -127,9 +136,7 @@ async def watched_ring(
 
 
 _MAX_RUNS = 1_000  # number of most recent operations to list
-_SHORTEST_AXIS = 900.0  # seconds; a cell should not be shorter than the interval of the readings
-_MAX_LANES = 64
-_GRAPH_LINES = 7
+_MAX_ROWS = 72  # of the timeline; above that, calm lanes are folded
 _SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
 _READ_LOGS_HINT = "Use --read-logs to list the token losses, fencings, reboots and outages in the nodes' logs."
 
@@ -153,13 +160,12 @@ async def history(args: argparse.Namespace, out: Output) -> int:
         return exit_codes.DONE
     events: list[RingEvent] = []
     monitoring_gaps = [Gap(moment, None)]
-    axis = make_axis(now, max(_SHORTEST_AXIS, now - moment), timeline_cells(out.context(now).width))
     past = RingPast()
     links: set[int] = set()
     sample = None
     if is_recorded:
         with read_history(directory) as history:
-            past = history.past(min(moment, axis.since), now, axis.step)
+            past = history.past(min(moment, now - SPANS[0]), now, SPANS[-1])
             sample = history.sample_at(now)
             links = {link.link for view in views_of(sample) for link in view.links} if sample else set()
             events = list(history.events(moment, now))
@@ -181,16 +187,30 @@ async def history(args: argparse.Namespace, out: Output) -> int:
         if logged.unread:
             out.important(f"The logs of {', '.join(logged.unread)} could not be read, so events may be missing.")
     if not args.csv:
-        _print_timeline(past, [node.name for node in directory.read_cluster().nodes], links, axis, now, out)
+        _print_timeline(directory, past, links, (moment, now), out)
     _print_changes(directory, events, monitoring_gaps, past, (moment, now), args, out)
     return exit_codes.DONE
 
 
-def _print_timeline(past: RingPast, nodes: Sequence[str], links: set[int], axis: Axis, now: float, out: Output) -> None:
-    if past.observed or past.disturbances or past.readings:
-        timeline = make_timeline(past, nodes, links, axis, now)
-        height = min(len(timeline.lanes), _MAX_LANES) + _GRAPH_LINES
-        out.lines(lines_of(plain_text([*render_timeline(timeline, height, now), render_legend()])), [""])
+def _print_timeline(
+    directory: Directory, past: RingPast, links: set[int], period: tuple[float, float], out: Output
+) -> None:
+    """Print the part of the period about which anything is known."""
+    since, now = period
+    times = [part.since for part in past.ring_observed]
+    times += [outage.since for outage in past.outages]
+    times += [item.at for item in past.disturbances]
+    times += [reading.at for reading in past.readings]
+    if not times:
+        return
+    span = now - since
+    if min(times) > now - SPANS[-1]:
+        span = min(max(span, SPANS[0]), span_since(min(times), now))
+    axis = make_axis(now, span, timeline_cells(out.context(now).width))
+    past = replace(past, readings=stored_past(directory, axis.since, now, axis.step).readings)
+    timeline = make_timeline(past, [node.name for node in directory.read_cluster().nodes], links, axis, now)
+    rows = [*render_timeline(timeline, _MAX_ROWS, now), render_legend(timeline)]
+    out.lines(lines_of(plain_text(rows)), [""])
 
 
 def _print_changes(

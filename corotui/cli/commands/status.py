@@ -10,9 +10,10 @@ from enum import IntEnum
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
-from corotui.cluster.finding import referring_to_doctor
+from corotui.cluster.finding import Finding, in_brief, referring_to_doctor
 from corotui.cluster.phrasing import excerpt, format_count
 from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring_document
+from corotui.monitor.links import without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import voting_view
 from corotui.monitor.stability.model import RECENT
@@ -32,9 +33,13 @@ async def status(args: argparse.Namespace, out: Output) -> int:
         return state
     out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time(), causes=causes)
-    out.findings(ring.findings if out.verbose else list(map(referring_to_doctor, ring.findings)), title="")
+    out.findings(ring.findings if out.verbose else _in_brief(ring.findings), title="")
     out.refer_to_manual(ring.findings)
     return ring_exit_code(ring)
+
+
+def _in_brief(findings: Sequence[Finding]) -> list[Finding]:
+    return [referring_to_doctor(finding) for finding in in_brief(without_links_of_absent_nodes(findings))]
 
 
 def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:

@@ -73,3 +73,9 @@ class ManualPageDialog(Dialog[None]):
 
     def choose(self, key: str) -> None:
         self.answer(None)
+
+
+def manual_dialog(topic: str) -> Dialog[None]:
+    """Return the page or section of that name, or else the search."""
+    sections = read_topic(topic) if topic else []
+    return ManualPageDialog(sections[0]) if sections else ManualSearchDialog()

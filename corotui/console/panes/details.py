@@ -33,20 +33,25 @@ def render_subject(
     inspection: Inspection | None,
     context: RenderContext,
     figures: LinkMetrics | None = None,
+    *,
+    is_preview: bool = False,
 ) -> list[Row]:
-    """Return the details of a node name or a `GridItem`, or no rows if the cluster has no such subject."""
+    """Return the details of a node name or a `GridItem`, or no rows if the cluster has no such subject.
+
+    A preview leaves out the raw counters, and the problems and events that its screen shows already.
+    """
     ring = console.state.ring
     overview = console.overview
     if ring is None or overview is None:
         return []
     for node in overview.nodes:
         if node.name == subject:
-            events = recent_events(console.state.ring_events, ring.stability)
-            background = NodeBackground(console.state.facts.get(node.name), events, figures)
+            events = [] if is_preview else recent_events(console.state.ring_events, ring.stability)
+            background = NodeBackground(console.state.facts.get(node.name), events, figures, is_preview=is_preview)
             return render_node_details(node, ring, overview, inspection, context, background)
     for row in overview.rows:
         if isinstance(subject, GridItem) and row.name == subject.service:
-            return render_service(row, ring, overview, inspection, context)
+            return render_service(row, ring, overview, inspection, context, has_notes=not is_preview)
     return []
 
 

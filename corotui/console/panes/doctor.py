@@ -17,16 +17,19 @@ from corotui.cluster.finding import (
 from corotui.cluster.subject import Role
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
-from corotui.console.panes.ring import render_logs
-from corotui.console.render.findings import find_selected, render_cause, summarize_findings
-from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
-from corotui.console.render.ring import render_events
+from corotui.console.render.findings import (
+    find_selected,
+    render_cause,
+    render_evidence,
+    render_instructions,
+    summarize_findings,
+)
+from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f
-_MAX_EVENTS = 10  # recent events shown below the causes
 
 
 def render_doctor(
@@ -35,9 +38,10 @@ def render_doctor(
     gone: Finding | None = None,
     *,
     is_brief: bool = True,
+    has_evidence: bool = True,
     guidance: Guidance = NO_GUIDANCE,
 ) -> list[Row]:
-    """Return the outage, the next step and the causes. `gone` is the finding that was just fixed."""
+    """Return the impact and the causes, the first one with the next step. `gone` is the finding that was just fixed."""
     if state.doctor is None:
         return context.text(
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."
@@ -47,11 +51,21 @@ def render_doctor(
     causes = [finding for finding in findings if finding.severity is not Severity.OK]
     urgent = [finding.code for finding in causes if finding.severity is not Severity.INFO]
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
+    step = _render_step(guidance, context)
+    head = context.text(guidance.impact, style="strong") if guidance.impact else []
+    items = []
+    for finding in causes:
+        shown = finding if has_evidence else replace(finding, evidence=(), ruled_out=())
+        if guidance.finding is not None and finding.key == guidance.finding.key:
+            others = guidance.other_remedies if is_brief else finding.remedies[1:]
+            items.append(render_cause(replace(shown, remedies=others), context, step))
+        else:
+            items.append(render_cause(shown, context))
     return sections(
         [] if gone is None else context.text(_describe_fixed(gone), first=mark("done")),
-        _render_guidance(guidance, context),
+        head + (step if guidance.finding is None else []),
         [] if has_problem else context.text("The doctor found no problems."),
-        *(render_cause(finding, context) for finding in causes),
+        *items,
         context.note(manual_hint(urgent)) if urgent else [],
     )
 
@@ -64,10 +78,9 @@ def _describe_fixed(finding: Finding) -> str:
     return f"Fixed: {finding.what}"
 
 
-def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:
-    rows = context.text(guidance.outage, style="needs") if guidance.outage else []
+def _render_step(guidance: Guidance, context: RenderContext) -> list[Row]:
     if not guidance.title:
-        return rows
+        return []
     step = f"{guidance.title}, then press r."
     if guidance.is_automatic:
         step = f"{guidance.title}. Press Enter."
@@ -75,13 +88,17 @@ def _render_guidance(guidance: Guidance, context: RenderContext) -> list[Row]:
         step += " If you cannot do that, press f."
     elif guidance.remedy is not None and guidance.remedy.manual_commands:
         step += " To copy the command, press y."
-    return rows + context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
+    if guidance.remedy is None:
+        return context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
+    rows = context.text(step, style="strong", first=StyledLine(("  Next step: ", "accent")), indent=2)
+    return rows + render_instructions(guidance.remedy, context)
 
 
 class DoctorPane(QueryPane):
     """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
     heading = "Doctor"
+    has_details = True
     _gone: Finding | None = None
     """The finding that was fixed most recently, or None if no fix has been verified."""
 
@@ -106,26 +123,23 @@ class DoctorPane(QueryPane):
         return state.doctor
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        guidance = self.workflow.doctor.guidance
-        causes = render_doctor(state, context, self._gone, is_brief=not self.shows_commands, guidance=guidance)
-        if self.last_size.width < WIDE:
-            return causes
-        background = self._render_background(state, context)[: self.last_size.height]
-        return sections(causes, [Row(row.line) for row in background])
-
-    def on_row_list_moved(self) -> None:
-        self.update_content()
-
-    def _render_background(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """Return the passed checks, the latest events, and the log of the selected cause's node."""
-        cause = find_selected(state.doctor or (), self.selected)
-        logged = self.console.logged
-        fine = [finding for finding in state.doctor or () if finding.severity is Severity.OK]
-        return sections(
-            context.text(*(finding.what for finding in fine), first=mark("done")),
-            render_events(state.ring_events[-_MAX_EVENTS:], context),
-            render_logs(logged, (cause and cause.node) or "", context) if logged else [],
+        return render_doctor(
+            state,
+            context,
+            self._gone,
+            is_brief=not self.shows_commands,
+            has_evidence=not self.is_split,
+            guidance=self.workflow.doctor.guidance,
         )
+
+    def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        """Return all evidence for the selected cause, or else the checks that have passed."""
+        cause = find_selected(state.doctor or (), self.selected)
+        if cause is None:
+            passed = [finding.what for finding in state.doctor or () if finding.severity is Severity.OK]
+            return context.text(*passed, first=mark("done"))
+        evidence = tuple(item for item in cause.evidence if item.text.rstrip(". ") not in cause.what)
+        return render_evidence(replace(cause, evidence=evidence), replace(context, shows_commands=True))
 
     def enter_key(self) -> KeyBinding:
         fix, again, *_ = self.key_bindings(self.state)
@@ -161,7 +175,7 @@ class DoctorPane(QueryPane):
             KeyBinding("r", "examine again", self._examine_again, disabled_reason=reason),
             KeyBinding(
                 "v",
-                "less" if self.shows_commands else "more",
+                "less" if self.shows_commands else "evidence",
                 self.toggle_commands,
                 "show or hide all evidence and the commands",
             ),

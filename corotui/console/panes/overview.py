@@ -31,9 +31,10 @@ from corotui.console.render.overview import (
     stale_services_time,
 )
 from corotui.console.render.reboot import is_explained, planned_condition, render_interruption, render_reboot
-from corotui.console.render.ring import as_planned, render_corosync, render_events
+from corotui.console.render.ring import as_planned, render_events, render_quorum_services
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
+from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
@@ -51,7 +52,7 @@ _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services t
 _MIN_EVENTS_HEIGHT = 4  # lines, including the rule
 _MIN_HEIGHT = 12  # lines of the pane below which the events are hidden
 _TALL_OUTPUT_LINES = 5  # lines of a failed command that a tall pane shows
-_MIN_TIMELINE = 9  # lines
+_MIN_TIMELINE = 6  # lines
 _MAX_TIMELINE = 18
 _TALL = 30  # lines of the pane from which it shows more problems, and a wide pane also shows the details
 
@@ -73,6 +74,7 @@ class OverviewPane(ClusterPane):
         self._timeline: TimelineView | None = None
         self._down: set[str] = set()
         self._has_new_outage = False
+        self._has_causes = False
         self._above = Horizontal(self.row_list)
         self._events = RowList(focusable=False)
         self._preview = RowList(focusable=False)
@@ -111,6 +113,7 @@ class OverviewPane(ClusterPane):
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         most = 6 if self._is_tall else 2
         causes = self._render_causes(ring, context, most)
+        self._has_causes = bool(causes)
         first_service = render_first_service(state, context)
         if not causes and next_command(state):
             causes, first_service = first_service, []
@@ -153,16 +156,17 @@ class OverviewPane(ClusterPane):
         return diagnosis.guidance.finding
 
     def _render_timeline(self, ring: Ring, used: int, context: RenderContext) -> list[Row]:
-        """Return the last hour, if a tall pane has room for it above the events."""
+        """Return the timeline, if all of its trouble fits above the events."""
         height = self.last_size.height
-        room = min(_MAX_TIMELINE, height - height // 3 - used - 3)
-        if ring.stability is None or not self._is_tall or room < _MIN_TIMELINE:
+        room = min(_MAX_TIMELINE, height - (height // 3 if self._is_tall else _MIN_EVENTS_HEIGHT) - used - 3)
+        if ring.stability is None or room < _MIN_TIMELINE:
             return []
         if self._timeline is None:
             from corotui.console.timeline_view import TimelineView  # imported late to speed up the first frame
 
             self._timeline = TimelineView(self.console)
-        return self._timeline.render(ring, context, room)
+        rows = self._timeline.render(ring, context, room, limit=height)
+        return rows if len(rows) <= room else []
 
     def _render_reboot(self, reboot: RebootStatus, context: RenderContext) -> list[Row]:
         rows = render_reboot(reboot, context)
@@ -178,9 +182,9 @@ class OverviewPane(ClusterPane):
         return StyledLine(mark("busy"), planned) if planned else render_condition(node)
 
     def _render_services(self, ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
-        """Return the grid, or the link matrix of a cluster without services."""
+        """Return the grid, or the quorum device and /etc/pve of a cluster without services."""
         if not overview.rows:
-            return render_corosync(ring, context)
+            return render_quorum_services(ring, context)
         is_stale = stale_services_time(ring, context.now) is not None
         inputs = (overview, context.width, frozenset(self._toggled), bool(self.row_list.filter_text), is_stale)
         if inputs != self._grid[0]:
@@ -216,18 +220,22 @@ class OverviewPane(ClusterPane):
             return
         width, height = self.last_size
         recent = recent_events(self.state.ring_events, self.state.ring.stability if self.state.ring else None)
+        if self._has_causes:
+            recent = [event for event in recent if event.kind is not EventKind.DIAGNOSED]
         has_preview = self._is_tall and width >= WIDE
         least = height // 3 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(recent))
         if (self.state.reboot is not None or self._down) and not has_preview:
             least = 0  # the services matter more
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
+        if not recent and not has_preview:
+            below = 0
         self._below.styles.height = below
         self._preview.display = has_preview
         context = self.style_context.render_context((width // 2 if has_preview else width) - 2)
         events = render_events(recent[-max(1, below) :], context)
         self._events.set_rows([Row(row.line) for row in (Row(context.rule("Events")), *events)][:below])
         if has_preview:
-            details = render_subject(self.console, self.selected, None, context)
+            details = render_subject(self.console, self.selected, None, context, is_preview=True)
             self._preview.set_rows([Row(context.rule("Details")), *details][:below])
 
     # Keys

@@ -11,7 +11,7 @@ from math import inf
 
 from textual.app import ComposeResult
 
-from corotui.cluster.phrasing import format_clock, format_datetime
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime
 from corotui.console.activity_log import render_meaning
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding, do_nothing
@@ -36,7 +36,7 @@ from corotui.console.render.ring import (
     render_ring,
 )
 from corotui.console.session import Session
-from corotui.console.timeline_view import SPANS, TimelineView
+from corotui.console.timeline_view import TimelineView
 from corotui.console.widgets import RowList
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
@@ -50,6 +50,7 @@ from corotui.monitor.history.store import (
 from corotui.monitor.log import MergedLog
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.ready import Need
+from corotui.monitor.stability.model import WEEK
 from corotui.monitor.stability.text import recent_events
 from corotui.patterns import regex
 from corotui.stack.messages import explain_line
@@ -68,9 +69,16 @@ _SETTLE_TIME = 5.0
 _LOG_PREFIX = regex(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
 """The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
 _LOUD_LEVELS = frozenset({"crit", "error", "warning"})
-_MIN_LIST = 5  # lines that the timeline leaves to the list below it
-_MIN_TIMELINE = 7  # lines; a lower pane shows only the sentences about the stability
+_MIN_LIST = 3  # lines that the timeline leaves to the list below it
+_MIN_TIMELINE = 5  # lines; a lower pane shows only the sentences about the stability
 _MAX_TIMELINE = 36
+
+
+def _describe_span(seconds: float) -> str:
+    for unit, length in (("week", WEEK), ("day", 86400), ("hour", 3600)):
+        if seconds >= length:
+            return format_count(round(seconds / length), unit)
+    return format_count(round(seconds / 60), "minute")
 
 
 def render_past(past: PastRing, context: RenderContext) -> list[Row]:
@@ -149,26 +157,27 @@ class RingPane(ClusterPane):
     # Rendering
 
     def title(self) -> str:
-        return (
-            self.heading
-            if self._log_of is not None
-            else f"Ring: {'one' if self._is_past else 'the last'} {self._timeline.span}"
-        )
+        ring = self.state.ring
+        if self._log_of is not None or ring is None or not (ring.stability or self._is_past):
+            return self.heading
+        span = _describe_span(self._timeline.span)
+        return f"Ring: {span}" if self._is_past else f"Ring: the last {span.removeprefix('1 ')}"
 
     @property
     def _is_past(self) -> bool:
         return self._timeline.cursor is not None
 
     def _render_timeline(self, ring: Ring, context: RenderContext) -> list[Row]:
-        """A fault that the list has to show now gets more of the pane, but leaves room for the timeline."""
+        """A fault that the list has to show now gets more of the pane. Lanes with trouble take what they need."""
         height = self.last_size.height - 2  # the title and the rule
-        needed = _MIN_LIST if ring.healthy or self._is_past else 2 * _MIN_LIST
-        room = min(_MAX_TIMELINE, height - max(needed, height * 2 // 5 if self.last_size.width >= WIDE else 0))
         sentences = [] if self._is_past else render_stability(ring, context)
-        room = max(room, min(_MIN_TIMELINE + len(sentences), height - _MIN_LIST))
-        if room - len(sentences) < _MIN_TIMELINE or not (ring.stability or self._is_past):
+        limit = height - len(sentences) - _MIN_LIST
+        if limit < _MIN_TIMELINE or not (ring.stability or self._is_past):
             return sentences
-        return [*sentences, *self._timeline.render(ring, context, room - len(sentences)), Row(context.rule())]
+        needed = 2 * _MIN_LIST if ring.healthy or self._is_past else 3 * _MIN_LIST
+        room = height - len(sentences) - max(needed, height * 2 // 5 if self.last_size.width >= WIDE else 0)
+        room = min(_MAX_TIMELINE, max(_MIN_TIMELINE, room))
+        return [*sentences, *self._timeline.render(ring, context, room, limit), Row(context.rule())]
 
     @property
     def is_split(self) -> bool:
@@ -189,8 +198,12 @@ class RingPane(ClusterPane):
             return sections(activity, context.note("No state was recorded at that time. Esc returns to the present."))
         if ring is None:
             return context.text("Querying the nodes." if state.busy else "The cluster has not been checked yet.")
-        history = render_history(recent_events(state.ring_events, ring.stability), self._runs, self._opened, context)
-        rows = render_ring(ring, history, context)
+        listed = {(finding.code, finding.node) for finding in ring.findings}
+        recent = recent_events(state.ring_events, ring.stability)
+        events = [event for event in recent if (event.fields.code, event.node) not in listed]
+        history = render_history(events, self._runs, self._opened, context)
+        own = tuple(finding for finding in ring.findings if not finding.code.startswith("resource-"))
+        rows = render_ring(replace(ring, findings=own), history, context)  # the overview has the services
         note = self.render_operation_note(state, context)
         return sections(note, [replace(row, line=as_planned(row.line)) for row in rows]) if note else rows
 
@@ -208,7 +221,8 @@ class RingPane(ClusterPane):
             return sections(description, render_logs(near, "", context) if near else [])
         if not node:
             return []
-        return sections(self._render_node(node, context), render_logs(lines, node, context))
+        preview = render_subject(self.console, node, None, context, self._figures, is_preview=True)
+        return sections(preview, render_logs(lines, node, context))
 
     def _render_node(self, name: str, context: RenderContext) -> list[Row]:
         return render_subject(self.console, name, None, context, self._figures)
@@ -298,7 +312,7 @@ class RingPane(ClusterPane):
         earlier = KeyBinding("less_than_sign", "earlier", back, "move the cursor to the previous event")
         later = KeyBinding("greater_than_sign", "later", on, "move the cursor to the next event")
         doctor = KeyBinding("d", "doctor", partial(self.console.show_extra_pane, "doctor"), "diagnose the cluster")
-        span = KeyBinding("c", self._timeline.next_span, self._next_span, "show an hour, a day or a week")
+        span = KeyBinding("c", self._timeline.next_choice, self._next_span, "show an hour, a day, a week or what fits")
         if self._log_of is not None:
             leave = KeyBinding("escape", "back", self._show_log, "close the log")
             return (leave, doctor, span) if self._log_of else (leave, doctor)
@@ -364,7 +378,7 @@ class RingPane(ClusterPane):
         """Keep loading the node's link statistics for the selected time span."""
         while self._followed == node:
             now = self.style_context.now()
-            began = now - SPANS[self._timeline.span]
+            began = now - self._timeline.span
             self._figures = await asyncio.to_thread(load_link_metrics, self.workflow.directory, node, began, now)
             self.console.request_frame()
             await asyncio.sleep(_FIGURES_EVERY)

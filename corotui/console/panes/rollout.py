@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from corotui.changes.config.model import Plan
-from corotui.changes.config.plan.report import diffs_by_content
+from corotui.changes.config.plan.report import diffs_by_content, replaces_file, shown_conf
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
@@ -165,7 +165,9 @@ def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row
 
 
 def render_diffs(plan: Plan, context: RenderContext) -> list[Row]:
-    """Return each distinct diff of corosync.conf, with the nodes that it applies to."""
+    """Return each distinct diff of corosync.conf, with the nodes that it applies to, or else the new file."""
+    if replaces_file(plan) and not context.shows_commands:
+        return [Row(StyledLine(("New corosync.conf", "strong"))), *render_diff(shown_conf(plan))]
     parts = []
     for diff, names in diffs_by_content(plan).items():
         where = f"all {len(names)} nodes" if len(names) == len(plan.nodes) > 1 else ", ".join(names)
@@ -203,9 +205,10 @@ def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
         # A passed test has no remark. corosync 1.x cannot run one, so it must not get a tick.
         progress = replace(progress, steps=tuple(step for step in progress.steps if step != TEST))
     other = _describe_other_process(progress)
+    steps = replace(progress, error="", warnings=()) if progress.error else progress
     return sections(
         context.text(other, style="needs") if other else [],
-        render_progress(replace(progress, error="", warnings=()) if progress.error else progress, context),
+        render_progress(steps, context, above=progress.error),
         context.text(so_far) if so_far else [],
     )
 

@@ -18,7 +18,7 @@ from corotui.cluster.phrasing import (
 from corotui.conf.document import running_nodes
 from corotui.console.render.grid import render_cell, render_notes, render_state, state_mark
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
-from corotui.console.render.node_links import render_links
+from corotui.console.render.node_links import render_counters, render_links
 from corotui.console.render.overview import render_condition
 from corotui.console.render.ring import render_events
 from corotui.console.render.table import Column, render_table
@@ -92,13 +92,19 @@ def _pairs(values: Mapping[str, str]) -> str:
 
 
 def render_service(
-    row: GridRow, ring: Ring, overview: Overview, inspection: Inspection | None, context: RenderContext
+    row: GridRow,
+    ring: Ring,
+    overview: Overview,
+    inspection: Inspection | None,
+    context: RenderContext,
+    *,
+    has_notes: bool = True,
 ) -> list[Row]:
     """Return why a service runs where it does, and its operations."""
     title = StyledLine(
         state_mark(row.state), (row.name, "strong"), "  ", render_state(row.state), faint(f"  {row.kind}")
     )
-    head = [Row(title), *render_notes(row, context)]
+    head = [Row(title), *(render_notes(row, context) if has_notes else ())]
     if ring.pacemaker is None or row.kind is RowKind.GUEST:
         places = [Row(StyledLine(_INDENT, render_cell(cell), f" on {node}")) for node, cell in row.cells.items()]
         return head + places
@@ -247,6 +253,8 @@ class NodeBackground:
     events: Sequence[RingEvent] = ()
     """The recent events of the whole cluster."""
     figures: LinkMetrics | None = None
+    is_preview: bool = False
+    """True to leave out the node's problems and its raw counters."""
 
 
 def render_node_details(
@@ -260,14 +268,15 @@ def render_node_details(
     """Return a node's software, addresses, services, links, events, fencing, attributes and operations."""
     details = node_details(node, overview, ring.pacemaker, ring.cib, inspection)
     head = [Row(StyledLine((node.name, "strong"), "  ", render_condition(node)))]
-    for finding in ring.findings:
-        if finding.node == node.name:
-            head += context.text(f"{finding.what} {finding.why}".strip(), first=mark(finding.severity))
     view = next((view for view in ring.nodes if view.name == node.name), None)
+    if not background.is_preview:
+        head += _render_problems(node.name, view, ring, context)
     links: list[Row] = []
     if view is not None:
         head += _render_facts(view, ring, background.facts, context)
-        links = render_links(view, context, background.figures) if view.reachable and view.running else []
+    if view is not None and view.reachable and view.running:
+        links = render_links(view, context, background.figures)
+        links += [] if background.is_preview else render_counters(view, context)
     events = [event for event in background.events if node.name in (event.node, *event.fields.nodes)][-_MAX_EVENTS:]
     services = [(row.name, render_cell(cell)) for row, cell in details.instances]
     heading, *lines = context.table(["service", "state"], services[:MAX_LISTED])
@@ -282,6 +291,16 @@ def render_node_details(
         _section("Attributes", context.text(_pairs(details.attributes)) if details.attributes else []),
         _section("Operations", _render_operations(details.operations, inspection, context)),
     )
+
+
+def _render_problems(name: str, view: NodeView | None, ring: Ring, context: RenderContext) -> list[Row]:
+    rows: list[Row] = []
+    for finding in ring.findings:
+        if finding.node == name:
+            rows += context.text(f"{finding.what} {finding.why}".strip(), first=mark(finding.severity))
+    if not rows and view is not None and view.error:
+        return context.text(view.error, style="broken")
+    return rows
 
 
 def _render_facts(view: NodeView, ring: Ring, facts: NodeFacts | None, context: RenderContext) -> list[Row]:
@@ -305,8 +324,6 @@ def _render_facts(view: NodeView, ring: Ring, facts: NodeFacts | None, context: 
     for label, parts in (("software", software), ("system", system), ("address", addresses), ("ring", membership)):
         if any(parts):
             rows += context.text(", ".join(filter(None, parts)), first=faint(f"{label:10}"))
-    if view.error and not any(finding.node == view.name for finding in ring.findings):
-        rows += context.text(view.error, style="broken")
     return rows
 
 

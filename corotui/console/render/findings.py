@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.finding import Finding, Remedy, Risk, Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, spread
+from corotui.console.render.layout import Cell, RenderContext, Row, StyledLine, StyleName, faint, item, mark
 from corotui.stack.facts.model import NodeFacts
+
+_HEADLINES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
 
 
 def find_selected(findings: Sequence[Finding], selected: object) -> Finding | None:
@@ -45,28 +47,37 @@ def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[s
         if remedy.is_automatic:
             title = f"{remedy.title}, and likewise on the others" if also_on else remedy.title
             rows += context.text(title, first=StyledLine(("   fix: ", "accent")), indent=3)
-        rows += _render_remedy(remedy, context)
+        rows += render_instructions(remedy, context, StyledLine(("   manual fix: ", "needs")))
     return item(finding.key, rows)
 
 
-def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
-    """Return a diagnosed cause with its certainty, evidence, ruled-out alternatives and fixes."""
-    certainty = faint("certain" if finding.certain else "likely")
+def render_cause(finding: Finding, context: RenderContext, step: Sequence[Row] = ()) -> list[Row]:
+    """Return a diagnosed cause, its explanation and its fixes, then its evidence. `step` precedes the fixes."""
     prefix = f"{finding.node}: " if finding.node and finding.node not in finding.what else ""
-    first, *others = mark(finding.severity).wrap(prefix + finding.what, context.width - certainty.width - 2)
-    rows = [Row(spread(first, certainty, context.width)), *map(Row, others)]
+    headline = prefix + finding.what + ("" if finding.certain else " (likely)")
+    rows = context.text(headline, style=_HEADLINES.get(finding.severity, ""), first=mark(finding.severity))
     if finding.why:
         rows += context.note(finding.why, first="  ")
-    for effect in finding.effects:
-        rows += context.text(effect, first=faint("  effect: "))
-    for evidence in finding.evidence:
-        rows += _render_evidence(evidence, context)
-    if finding.ruled_out:
-        rows += context.note(", ".join(finding.ruled_out), first=faint("  ruled out: "))
+    rows += step
     for remedy in finding.remedies:
-        rows += context.text(remedy_title(remedy), first="  ")
-        rows += _render_remedy(remedy, context)
-    return item(finding.key, rows)
+        rows += context.text(remedy.title or "apply the fix", first=StyledLine(("  Fix: ", "accent")), indent=2)
+        rows += render_instructions(remedy, context)
+    for effect in finding.effects:
+        rows += context.note(effect, first=faint("  Effect: "))
+    return item(finding.key, rows, render_evidence(finding, context))
+
+
+def render_evidence(finding: Finding, context: RenderContext) -> list[Row]:
+    """Return the observations behind a finding, and what was ruled out. Their sources come with the commands."""
+    rows: list[Row] = []
+    for evidence in finding.evidence:
+        label = "  Seen: " if not rows else " " * len("  Seen: ")
+        source = ", ".join(filter(None, (evidence.node, evidence.source if context.shows_commands else "")))
+        is_named = source in evidence.text
+        rows += context.note(evidence.text if is_named else f"{evidence.text} ({source})", first=faint(label))
+    if finding.ruled_out:
+        rows += context.note(", ".join(finding.ruled_out), first=faint("  Ruled out: "))
+    return rows
 
 
 def remedy_title(remedy: Remedy) -> str:
@@ -74,20 +85,11 @@ def remedy_title(remedy: Remedy) -> str:
     return remedy.title[:1].upper() + remedy.title[1:] or "Apply the fix"
 
 
-def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
-    source = faint(", ".join(filter(None, (evidence.source, evidence.node))))
-    text = StyledLine("    ", evidence.text)
-    if text.width + source.width + 3 <= context.width:
-        return [Row(spread(text, source, context.width))]
-    below = context.note(source.plain, first="      ") if source.width else []
-    return context.text(evidence.text, first="    ") + below
-
-
-def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
+def render_instructions(remedy: Remedy, context: RenderContext, label: Cell = "   ") -> list[Row]:
     """Return the instructions for a manual fix, or the risk and, on request, the commands of an automatic one."""
     rows: list[Row] = []
     if remedy.manual and not remedy.is_automatic:
-        rows += context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
+        rows += context.text(remedy.manual, first=label, indent=3)
     if context.shows_commands or not remedy.is_automatic:
         rows += context.note(*remedy.shown_commands, first=faint(f"   {remedy.prompt} "))
         if remedy.undo:

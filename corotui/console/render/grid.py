@@ -281,7 +281,7 @@ def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
     elif row.successors:
         add("done", f"{format_list(row.successors, most=3)} could take over.", "")
     elif row.successors is not None:
-        add("needs", "No other node could take over safely.", "needs")
+        add("needs", f"No other node could take over {row.name} safely.", "needs")
     return rows
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count
@@ -44,11 +44,18 @@ _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
 
 
 def render_header(
-    state: WorkflowState, context: RenderContext, overview: Overview | None = None, *, readonly: bool = False
+    state: WorkflowState,
+    context: RenderContext,
+    overview: Overview | None = None,
+    *,
+    readonly: bool = False,
+    has_cause: bool = True,
+    shown: Callable[[], str] = str,
 ) -> StyledLine:
     """Return the header in the most detailed form that fits. The worst fact is never left out.
 
-    `overview` is that of `state.ring`, if the caller has it already.
+    `overview` is that of `state.ring`, if the caller has it already. `shown` returns the text of the screen below,
+    whose sentences the header does not repeat.
     """
     name = StyledLine((state.cluster.name, "strong"), faint("  read-only" if readonly else ""))
     branded = StyledLine(" ", ("corotui", "accent"), "  ", name)
@@ -77,9 +84,10 @@ def render_header(
     if test := state.running_test:
         facts.append("failover test" if test.current is None else f"testing {test.current.plan.title}")
     glyph, style = _look(state, troubles, is_stale=bool(stale))
-    texts = _describe_troubles(troubles, facts)
-    if troubles and (cause := _describe_cause(state, ring)):
-        texts = [*_describe_troubles(troubles[:1], [cause, *facts]), *texts]
+    below = " ".join(shown().lower().split())
+    texts = _describe_troubles(troubles, facts, below)
+    if troubles and has_cause and (cause := _describe_cause(state, ring)):
+        texts = [*_describe_troubles(troubles[:1], [cause, *facts], below), *texts]
     lefts = [StyledLine(" ", name, f"   {GLYPHS[glyph][0]} {text}") for text in texts]
     for left in lefts:
         for right in rights:
@@ -156,22 +164,25 @@ def _has_failure(ring: Ring | None, target: str = "") -> bool:
     return has_unclean or any(item.failed or item.blocked for item in ring.pacemaker.needed_resources)
 
 
-def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str]) -> list[str]:
+def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str], below: str) -> list[str]:
     """Return the alternative texts, longest first. Each has the worst trouble and the other `facts`."""
-    named = [describe_trouble(trouble) for trouble in troubles[:MAX_TROUBLES]]
+    named = []
+    for trouble in troubles[:MAX_TROUBLES]:
+        text = describe_trouble(trouble)
+        named.append(describe_trouble(trouble, counts=True) if text.lower() in below else text)
     counted = [describe_trouble(trouble, counts=True) for trouble in troubles[:1]]
     forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
     return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]
 
 
 def _describe_cause(state: WorkflowState, ring: Ring) -> str:
-    """Return the first diagnosed cause in the words of its code, because its sentence would not fit."""
+    """Return the diagnosed cause in the words of its code, because its sentence would not fit."""
     diagnosis = state.current_diagnosis
     if diagnosis is None or state.has_planned_symptoms:
         return ""
     causes = diagnosis.lasting_causes(ring)
-    if not causes or causes[0] != diagnosis.problems[0]:
-        return ""
+    if not causes or len(diagnosis.problems) > 1:
+        return ""  # the cause of another problem would seem to explain the worst trouble
     name = causes[0].code.replace("-", " ")
     return f"cause: {name}" if causes[0].certain else f"likely cause: {name}"
 

@@ -43,15 +43,14 @@ def render_links(node: NodeView, context: RenderContext, figures: LinkMetrics | 
         columns.append(Column("average", lambda link: latency_text(link.latency), right_aligned=True))
     if figures:
         columns.append(Column("past", lambda link: _latency_graph(samples(link))))
-        columns.append(Column("peak", lambda link: latency_text(_peak(samples(link))), right_aligned=True))
+        columns.append(Column("peak", lambda link: latency_text(_peak([*samples(link), link])), right_aligned=True))
     columns.append(Column("loss", lambda link: "" if link.loss is None else f"{link.loss} %", right_aligned=True))
     if figures and context.width >= _WIDE:
         columns.append(Column(f"0 to {_HIGH_LOSS} %", lambda link: "".join(map(_loss_bar, samples(link)))))
     columns.append(Column("mtu", lambda link: link.mtu, right_aligned=True))
     columns.append(Column("downs", lambda link: link.down_count, right_aligned=True))
     links = sorted(node.links, key=lambda link: (link.connected, link.link, link.peer))
-    table = render_table(columns, links[:MAX_LISTED], context) if links else []
-    return [*table, *context.note(f"Since corosync started: {', '.join(_counters(node))}.")]
+    return render_table(columns, links[:MAX_LISTED], context) if links else []
 
 
 def _render_state(link: LinkView) -> StyledLine:
@@ -82,7 +81,7 @@ def _loss_bar(sample: LinkView | None) -> str:
     return SPARKS[min(height, highest)]
 
 
-def _counters(node: NodeView) -> list[str]:
+def render_counters(node: NodeView, context: RenderContext) -> list[Row]:
     """Return the node's error counters since corosync started."""
     parts = [
         f"{format_count(node.retransmits or 0, 'message')} retransmitted",
@@ -92,7 +91,7 @@ def _counters(node: NodeView) -> list[str]:
         when, seconds = node.last_pause
         parts.append(f"paused for {format_duration(seconds)} at {format_clock(when / 1000)}")
     if node.late_token is not None:
-        parts.append(f"token {format_duration(node.late_token[1])} late at {format_clock(node.late_token[0])}")
+        parts.append(f"a late token at {format_clock(node.late_token[0])}")
     if node.clock_jump is not None:
         parts.append(f"clock jumped by {node.clock_jump[1]:+.0f} s at {format_clock(node.clock_jump[0])}")
-    return parts
+    return context.note(f"Since corosync started: {', '.join(parts)}.")

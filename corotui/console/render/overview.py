@@ -21,10 +21,12 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
+from corotui.monitor.links import without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.pacemaker.codes import STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -38,7 +40,9 @@ HEALTHY_NODES: Final = object()
 SERVICES_STALE_AFTER: Final = 25.0
 """Seconds after which the state of the services counts as stale. A quiet cluster is queried every 10 s."""
 
-_MAX_CAUSE_LINES = 3
+_MAX_CAUSE_LINES = 4
+_IN_GRID = ("replication-unknown", STANDBY_UNFIT)
+_ASK_DOCTOR = "Run `corotui doctor` for the cause and the next step."
 _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
 
 
@@ -67,7 +71,10 @@ def render_problems(
         rows += context.text(text, style="needs", first=mark("old"))
     if failover := describe_failover(ring, context.now):
         rows += context.text(failover, style="strong", first=mark("running"))
-    rows += causes or _render_findings(ring, context, most)
+    if causes:
+        rows += causes
+    elif findings := _render_findings(ring, context, most):
+        rows += findings + ([] if failover else context.note(_ASK_DOCTOR, first="  "))
     if are_services_unread(ring) and ring.any_reachable:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if not rows and ring.stability is not None and ring.stability.is_unstable:
@@ -80,8 +87,12 @@ def render_problems(
 
 
 def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]:
-    findings = sorted((finding for finding in ring.findings if finding.severity in _STYLES), key=_urgency)
-    return _render_headlines(findings, context, most)
+    """Return the findings that say more than the line about a failover and the notes in the grid."""
+    shown_elsewhere = (*_IN_GRID, UNCLEAN) if describe_failover(ring, context.now) else _IN_GRID
+    findings = [item for item in without_links_of_absent_nodes(ring.findings) if item.code not in shown_elsewhere]
+    return _render_headlines(
+        sorted((item for item in findings if item.severity in _STYLES), key=_urgency), context, most
+    )
 
 
 def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
@@ -99,21 +110,22 @@ def _render_headlines(findings: Sequence[Finding], context: RenderContext, most:
 
 
 def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *, offers_fix: bool) -> list[Row]:
-    """Return the `most` worst problems and the next step of a current diagnosis; nothing if it has no problem."""
+    """Return the first problem, its impact and the next step, then `most` lines about other problems."""
     if not diagnosis.problems:
         return []
     first, *others = diagnosis.problems
     rows = _render_cause(first, first.what, context)
-    rows += _render_headlines(others, context, max(1, most - 1))
     guidance = diagnosis.guidance
-    if guidance.outage:
-        rows.append(Row(StyledLine("  ", guidance.outage).truncate(context.width)))
-    keys = "Press f for the fix, or 3 for the evidence." if offers_fix else "Press 3 for the details."
+    if guidance.impact:
+        rows += context.text(guidance.impact, first="  ")
+    keys = "Press f for the fix." if offers_fix else "Press 3 for the instructions."
+    if guidance.finding is None:
+        keys = "Press 3 for the evidence."
     if guidance.title:
         rows += context.text(f"{guidance.title}. {keys}", first=StyledLine(("  Next step: ", "accent")), indent=2)
     elif diagnosis.is_complete:
-        rows += context.text(keys, first=StyledLine("  "))
-    return rows
+        rows += context.text(keys, first="  ")
+    return rows + _render_headlines(others, context, most)
 
 
 def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderContext, most: int) -> list[Row]:
@@ -126,8 +138,10 @@ def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderCo
         return []
     findings = _render_findings(ring, context, max(1, most - len(causes)))
     if worst_severity(ring.findings).rank < worst_severity(causes).rank:
-        return [*findings, *rows]
-    return [*rows, *findings]
+        rows = [*findings, *rows]
+    else:
+        rows = [*rows, *findings]
+    return rows + context.note(_ASK_DOCTOR, first="  ")
 
 
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:

@@ -11,10 +11,13 @@ _ACTIVE_STATES = (ProgressState.RUNNING, ProgressState.WAITING)
 _MIN_COLUMN = 8
 
 
-def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
-    """Return the warnings, the table of steps, and the details of the running and failed steps."""
+def render_progress(progress: Progress, context: RenderContext, *, above: str = "") -> list[Row]:
+    """Return the warnings, the table of steps, and the details of the running and failed steps.
+
+    `above` is an error that the screen shows already. The details leave out what it has.
+    """
     warnings = [row for text in progress.warnings for row in context.text(text, style="broken", first=mark("failed"))]
-    return sections(warnings, render_steps(progress, context), _render_details(progress, context))
+    return sections(warnings, render_steps(progress, context), _render_details(progress, context, above))
 
 
 def render_steps(progress: Progress, context: RenderContext) -> list[Row]:
@@ -72,13 +75,13 @@ def _render_cell(
     return StyledLine(mark(cell.state), detail, "  " if detail and text else "", (text, "context"))
 
 
-def _render_details(progress: Progress, context: RenderContext) -> list[Row]:
+def _render_details(progress: Progress, context: RenderContext, above: str) -> list[Row]:
     """Return the details of running and failed steps, which are too long for the cells of the progress table."""
     rows: list[Row] = []
     shown_states = (ProgressState.FAILED, *(_ACTIVE_STATES if progress.running else ()))
     for step in progress.steps:
         for node, cell in progress.cells.get(step, {}).items():
-            if node and cell.detail and cell.state in shown_states:
+            if node and cell.detail not in above and cell.state in shown_states:
                 is_failed = cell.state is ProgressState.FAILED
                 wait = "" if is_failed else format_wait(cell.since, progress.limits.get(step), context.now)
                 rows += context.text(f"{node}: {cell.detail}  {wait}".rstrip(), first=mark(cell.state))

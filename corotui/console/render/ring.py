@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import MEMBER_MISSING, Severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_latency
 from corotui.cluster.short_names import table_labels
@@ -29,6 +29,7 @@ from corotui.console.render.layout import (
 )
 from corotui.console.render.table import Column, render_table
 from corotui.monitor.event_kinds import EventKind, Wording
+from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import NodeView, Ring, RingEvent
 from corotui.monitor.pmxcfs import pmxcfs_summary
 from corotui.monitor.quorum import members_without_device
@@ -50,40 +51,32 @@ _GAP = 2
 """The number of spaces between two table columns."""
 _MAX_EVENTS = 100
 """The number of most recent events that are shown."""
+_IN_MATRIX = (LINK_DOWN, MEMBER_MISSING)
 
 
 def render_ring(ring: Ring, history: Sequence[Row], context: RenderContext) -> list[Row]:
-    """Return the node matrix, links and findings, followed by the `history` rows."""
-    findings = [finding for finding in ring.findings if finding.severity is not Severity.OK]
+    """Return the membership and the findings that it does not show, followed by the `history` rows."""
+    findings: list[Row] = []
+    for finding in ring.findings:
+        if finding.severity is not Severity.OK and finding.code not in _IN_MATRIX:
+            findings += render_finding(replace(finding, remedies=()), context)
+    return [*sections(render_membership(ring, context), findings), Row(context.rule("Events")), *history]
+
+
+def render_membership(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return each node's view of the others, and a line for each link and for each service of the cluster stack."""
     return [
-        *sections(
-            [
-                *render_matrix(ring, context),
-                *_render_links(ring, context),
-                *render_device(ring),
-                *render_pmxcfs(ring, context),
-                *_render_pacemaker_summary(ring, context),
-                *_render_need(ring),
-            ],
-            [row for finding in findings for row in render_finding(replace(finding, remedies=()), context)],
-            [Row(context.rule())],
-        ),
-        *history,
+        *render_matrix(ring, context),
+        *_render_links(ring, context),
+        *render_quorum_services(ring, context),
+        *_render_pacemaker_summary(ring, context),
+        *_render_need(ring),
     ]
 
 
-def render_corosync(ring: Ring, context: RenderContext) -> list[Row]:
-    """Return the link matrix, the quorum device and /etc/pve, without the figures that change in a quiet cluster."""
-    rows: list[Row] = []
-    names = [node.name for node in ring.nodes]
-    labels = table_labels(names)
-    width = max([len("◐ 1 of 2"), *map(len, labels.values())])
-    if 1 < len(names) <= _MAX_COLUMNS and (len(names) + 1) * (width + _GAP) <= context.width:
-        columns: list[Column[NodeView]] = [Column("to →", partial(_render_name, ring=ring, labels=labels))]
-        peer = partial(_render_peer, wide=True, has_latency=False)
-        columns += [Column(labels[name].ljust(width), partial(peer, peer=name)) for name in names]
-        rows += render_table(columns, ring.nodes, context)
-    return [*rows, *render_device(ring), *render_pmxcfs(ring, context)]
+def render_quorum_services(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return the quorum device and /etc/pve, if the cluster has them."""
+    return [*_render_device(ring), *_render_pmxcfs(ring, context)]
 
 
 def as_planned(line: StyledLine) -> StyledLine:
@@ -183,7 +176,7 @@ def _render_folded(node: NodeView, ring: Ring) -> StyledLine:
     return StyledLine(GLYPHS["up"], f" all {len(links)} up{speed}")
 
 
-def _render_peer(node: NodeView, peer: str, *, wide: bool, has_latency: bool = True) -> StyledLine:
+def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
     """Return the state of a node's links to one peer."""
     links = [link for link in node.links if link.peer == peer]
     up = [link for link in links if link.connected]
@@ -203,7 +196,7 @@ def _render_peer(node: NodeView, peer: str, *, wide: bool, has_latency: bool = T
         text = f" {len(up)} of {len(links)}"
     else:
         state = "up"
-        text = f" {latency_text(best)}" if has_latency else " up"
+        text = f" {latency_text(best)}"
     return StyledLine(GLYPHS[state], (text if wide else "", "broken" if state == "down" else ""))
 
 
@@ -247,9 +240,7 @@ def _render_links(ring: Ring, context: RenderContext) -> list[Row]:
         paths: Piece = (f"{link.connected} of {link.paths} paths up", "needs")
         if link.connected == link.paths:
             paths = ("1 path up" if link.paths == 1 else f"all {link.paths} paths up", "context")
-        # knet's average includes the pongs that waited for a paused node.
-        latency = "" if link.latency is None else f", knet's average latency is {latency_text(link.latency)}"
-        rows.append(Row(StyledLine(f"link {link.link}      ", paths, faint(latency))))
+        rows.append(Row(StyledLine(f"link {link.link}      ", paths)))
     if ring.stability is not None and ring.stability.observed:
         return rows  # the counters count each end of each path, so they would contradict the figures of the last hour
     downs = [link.down_count for link in ring.links if link.down_count is not None]
@@ -268,7 +259,7 @@ def latency_text(microseconds: int | None) -> str:
     return "" if microseconds is None else format_latency(microseconds / 1000)
 
 
-def render_device(ring: Ring) -> list[Row]:
+def _render_device(ring: Ring) -> list[Row]:
     """Return a row with the quorum device's host and the number of nodes that count its vote."""
     views = [node for node in ring.nodes if node.reachable and node.device is not None]
     devices = [view.device for view in views if view.device is not None]
@@ -283,7 +274,7 @@ def render_device(ring: Ring) -> list[Row]:
     return [Row(StyledLine(head, state))]
 
 
-def render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
+def _render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
     """Return the state of /etc/pve, if the cluster runs Proxmox VE."""
     summary = pmxcfs_summary(ring.nodes)
     if not summary:
@@ -304,10 +295,9 @@ def _render_pacemaker_summary(ring: Ring, context: RenderContext) -> list[Row]:
 
 def _render_need(ring: Ring) -> list[Row]:
     need = ring_need(ring)
-    if need is None:
+    if not need:
         return []
-    line = StyledLine("Upgrade     ", (need.words, "needs" if need else "context"))
-    return [Row(line, need or None)]
+    return [Row(StyledLine("Upgrade     ", need.words), need)]
 
 
 # Events
@@ -357,7 +347,9 @@ def render_events(events: Sequence[RingEvent], context: RenderContext) -> list[R
         first = StyledLine("  ") if event.severity is Severity.INFO else mark(event.severity)
         left = StyledLine((f"{format_clock(event.at)} ", "context"), first, event.text)
         right = faint(event.detail)
-        if left.width + right.width + 2 <= context.width:
+        if event.kind is EventKind.DIAGNOSED:
+            rows.append(Row(left.truncate(context.width), event))  # `history` and the details have its evidence
+        elif left.width + right.width + 2 <= context.width:
             rows.append(Row(spread(left, right, context.width), event))
         else:
             rows += item(event, [Row(left)], context.note(event.detail, first=" " * 11))

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from math import ceil
 
-from corotui.cluster.phrasing import format_count, format_latency
+from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import SPARKS, Piece, Row, StyledLine, StyleName, faint
 from corotui.monitor.stability.text import format_timer
 from corotui.monitor.stability.timeline import Axis, Lane, LaneKind, Mark, Timeline
 
-_NAME = 8  # cells of a graph's name
-_SCALE = 8  # cells of the figure beside a graph
-_LABEL = _NAME + _SCALE + 1
+_LABEL = 17  # cells
 _MIN_CELLS = 12
-_MAX_CELLS = 300  # each cell of an hour then still has a reading
-_TICKS = (300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 28 * 86400)
+_MAX_CELLS = 300
+_GRAPH = range(3, 6)  # rows of the graph of the token waits
+_TICKS = (60, 120, 300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 28 * 86400)
 _TICK_WIDTH = 11
+_UNLIMITED = 1000  # rows
 _MARKS: dict[Mark, tuple[str, StyleName, str]] = {
     Mark.CALM: ("━", "accent", "calm"),
     Mark.DISTURBED: ("!", "needs", "disturbed"),
@@ -35,27 +36,41 @@ def timeline_cells(width: int) -> int:
     return min(_MAX_CELLS, max(_MIN_CELLS, width - _LABEL))
 
 
-def render_timeline(timeline: Timeline, height: int, now: float, cursor: float | None = None) -> list[Row]:
-    """Return the axis, the lanes and the graphs in at most `height` rows, or in 5. Calm lanes are folded first."""
-    lanes = _folded(timeline.lanes, max(2, height - (5 if height >= 9 else 3)))
-    spare = max(2, height - 1 - len(lanes))
-    latency_height = min(6, max(1, spare // 3)) if any(timeline.latencies) else 0
-    has_scale = bool(timeline.timeout) or any(timeline.waits)
+def render_timeline(
+    timeline: Timeline, height: int, now: float, cursor: float | None = None, *, limit: int = _UNLIMITED
+) -> list[Row]:
+    """Return the axis and the lanes. Calm lanes are folded to fit `height`, but lanes with trouble exceed it.
+
+    Only lanes beyond `limit`, for which the screen has no row, share one.
+    """
+    frame = 1 if cursor is None else 2
+    token = [timeline.token] if timeline.token.has_trouble else []
+    lanes = _folded([*timeline.lanes, *token], height - frame, limit - frame)
+    graph_height = min(_GRAPH[-1], height - frame - len(lanes) + len(token))
+    graph = []
+    if any(timeline.waits) and graph_height in _GRAPH:
+        lanes = [lane for lane in lanes if lane.kind is not LaneKind.TOKEN]
+        graph = list(_render_waits(timeline, graph_height))
     labels = table_labels(lane.name for lane in lanes if lane.kind is LaneKind.NODE)
     lines = [
         _line("", [(_axis_text(timeline.axis, now), "context")]),
         *(_line(labels.get(lane.name, lane.name), [_MARKS[mark][:2] for mark in lane.marks]) for lane in lanes),
-        *_render_waits(timeline, min(10 if has_scale else 1, spare - latency_height)),
-        *_render_latencies(timeline.latencies, latency_height),
+        *graph,
     ]
     if cursor is not None:
         lines.append(_line("", [(" " * timeline.axis.cell(cursor) + "▲", "key")]))
     return [Row(line) for line in lines]
 
 
-def render_legend() -> Row:
-    """Return the meaning of the marks."""
-    entries = (StyledLine((glyph, style), faint(f" {meaning}  ")) for glyph, style, meaning in _MARKS.values())
+def render_legend(timeline: Timeline) -> Row:
+    """Return the meaning of the marks that the timeline has."""
+    used = {mark for lane in timeline.lanes for mark in lane.marks}
+    if timeline.token.has_trouble:
+        used.update(timeline.token.marks)
+    entries = []
+    for mark, (glyph, style, meaning) in _MARKS.items():
+        if mark in used:
+            entries.append(StyledLine((glyph, style), faint(f" {meaning}  ")))
     return Row(StyledLine(*entries))
 
 
@@ -64,28 +79,43 @@ def _line(label: StyledLine | str, cells: Sequence[Piece]) -> StyledLine:
     return StyledLine(StyledLine(label).pad(_LABEL - 1), " ", *runs)
 
 
-def _folded(lanes: Sequence[Lane], most: int) -> list[Lane]:
-    """Return at most `most` lanes. Those with the least trouble share one lane, or two if there is room."""
-    if len(lanes) <= most:
+def _folded(lanes: Sequence[Lane], room: int, limit: int) -> list[Lane]:
+    """Return the lanes with trouble and that of quorum. The others fill the room that is left, by kind if needed."""
+    if len(lanes) <= room:
         return list(lanes)
-    ranked = sorted(lanes, key=lambda lane: -max(Mark.CALM, *lane.marks))
-    groups = [ranked[most - 1 :]]
-    # Less is known about services, so they would hide what is known about the ring.
-    services = [lane for lane in ranked[most - 2 :] if lane.kind is LaneKind.SERVICE]
-    others = [lane for lane in ranked[most - 2 :] if lane.kind is not LaneKind.SERVICE]
-    if most > 2 and services and others:
-        groups = [others, services]
-    shown = {id(lane) for lane in ranked[: most - len(groups)]}
-    return [*(lane for lane in lanes if id(lane) in shown), *map(_shared_lane, groups)]
+    kept = [lane for lane in lanes if lane.has_trouble or lane.kind is LaneKind.QUORUM]
+    if len(kept) > limit:
+        return _crowded(kept, limit)
+    calm = [lane for lane in lanes if lane not in kept]
+    shown = list(lanes)
+    for kind, count in Counter(lane.kind for lane in calm).most_common():
+        if len(shown) > room and count > 1:
+            same = [lane for lane in calm if lane.kind is kind]
+            is_all = count == sum(lane.kind is kind for lane in lanes)
+            shown[shown.index(same[-1])] = _shared_lane(same, format_count(count, kind if is_all else f"other {kind}"))
+            shown = [lane for lane in shown if lane not in same]
+    return shown if len(shown) <= room else kept
 
 
-def _shared_lane(lanes: Sequence[Lane]) -> Lane:
+def _crowded(lanes: Sequence[Lane], limit: int) -> list[Lane]:
+    """Return at most `limit` lanes. Equal lanes share a row, and if that is not enough, so do the last ones."""
+    groups: dict[object, list[Lane]] = {}
+    for lane in lanes:
+        groups.setdefault((lane.kind, lane.marks), []).append(lane)
+    merged = [_shared_lane(same, format_count(len(same), same[0].kind)) for same in groups.values()]
+    if len(merged) <= limit:
+        return merged
+    own_rows = max(1, limit - 1)
+    rest = [lane for same in list(groups.values())[own_rows:] for lane in same]
+    return [*merged[:own_rows], _shared_lane(rest, f"{len(rest)} more")]
+
+
+def _shared_lane(lanes: Sequence[Lane], name: str) -> Lane:
+    """A cell has the worst mark of the lanes, and is calm only if all of them are."""
     if len(lanes) == 1:
         return lanes[0]
     columns = zip(*(lane.marks for lane in lanes), strict=True)
     marks = tuple(max(column) if max(column) > Mark.CALM else min(column) for column in columns)
-    kinds = {lane.kind for lane in lanes}
-    name = format_count(len(lanes), f"more {kinds.pop()}") if len(kinds) == 1 else f"{len(lanes)} more"
     return Lane(LaneKind.SERVICE, name, marks)
 
 
@@ -112,18 +142,20 @@ def _bar(share: float, row: int, height: int) -> str:
     return SPARKS[eighths - 1] if eighths > 0 else ""
 
 
-def _graph_label(words: Sequence[str], top: str, row: int, height: int) -> StyledLine:
-    position = height - 1 - row
-    scale = top if position == 0 else "0" if row == 0 else ""
-    return StyledLine(f"{words[position] if position < len(words) else '':{_NAME}}", faint(scale.rjust(_SCALE)))
+def _graph_label(top: str, row: int, height: int, *, is_timeout: bool) -> StyledLine:
+    if row == 0:
+        return StyledLine("token wait")
+    if row < height - 1:
+        return StyledLine()
+    return faint(f"timeout {top}" if is_timeout else top)
 
 
 def _render_waits(timeline: Timeline, height: int) -> Iterator[StyledLine]:
-    """The top of the graph is the timeout. A line at the bottom means that no wait was long enough to be logged."""
+    """The top of the graph is the timeout. A line at the bottom means that the waits were usual."""
     top = timeline.timeout or max((wait for wait in timeline.waits if wait), default=0.0)
     for row in reversed(range(height)):
         cells: list[Piece] = []
-        for wait, mark in zip(timeline.waits, timeline.token, strict=True):
+        for wait, mark in zip(timeline.waits, timeline.token.marks, strict=True):
             share = None if wait is None or not top else wait / top
             bar = _bar(1.0, row, height) if mark is Mark.TOKEN_LOST else ""
             if share is not None and not bar:
@@ -134,20 +166,4 @@ def _render_waits(timeline: Timeline, height: int) -> Iterator[StyledLine]:
                 cells.append(("─", "context") if mark is Mark.CALM else _MARKS[mark][:2])
             else:
                 cells.append(("┄" if row == height - 1 and timeline.timeout else " ", "rule"))
-        yield _line(_graph_label(("token", "wait"), format_timer(top) if top else "", row, height), cells)
-
-
-def _render_latencies(latencies: Sequence[int | None], height: int) -> Iterator[StyledLine]:
-    """The scale is at least 1 ms, so that the noise of a fast network stays low."""
-    top = max(1000, *(latency or 0 for latency in latencies))
-    for row in reversed(range(height)):
-        gap = _MARKS[Mark.UNOBSERVED][:2] if row == 0 else (" ", "")
-        cells: list[Piece] = [
-            gap if value is None else (_bar(value / top, row, height) or " ", "context") for value in latencies
-        ]
-        yield _line(
-            _graph_label(
-                ("latency", "(knet's", "average)")[: 3 if height > 2 else 1], format_latency(top / 1000), row, height
-            ),
-            cells,
-        )
+        yield _line(_graph_label(format_timer(top), row, height, is_timeout=bool(timeline.timeout)), cells)

@@ -7,13 +7,14 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.subject import Part
+from corotui.cluster.subject import Part, Role
 from corotui.diagnosis.doctor.assessment import assess_findings, is_active
 from corotui.diagnosis.doctor.causes.data import leftover_moves
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.explanations import with_changes
 from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
+from corotui.diagnosis.doctor.impact import describe_impact
 from corotui.diagnosis.doctor.incident_findings import with_incidents
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
@@ -59,7 +60,11 @@ def advise(case: Case, findings: Sequence[Finding]) -> tuple[Health | None, Guid
     ring = with_pacemaker(case.context.ring, pacemaker, view.cib if view else None)
     ring = replace(ring, change=next(iter(case.unfinished or ()), None))
     health = with_outages(cluster_health(ring), findings)
-    return health, guide(case.context, findings, health)
+    guidance = guide(case.context, findings, health)
+    if not guidance.outage and any(finding.role is Role.PROBLEM for finding in findings):
+        runs_pacemaker = any(node.facts.pacemaker_running for node in case.context.nodes if node.reachable)
+        guidance = replace(guidance, without_outage=describe_impact(ring, health, runs_pacemaker=runs_pacemaker))
+    return health, guidance
 
 
 def with_outages(health: Health, findings: Iterable[Finding]) -> Health:

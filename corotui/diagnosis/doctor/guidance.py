@@ -29,6 +29,13 @@ class Guidance:
     """The finding whose first remedy is the next step. Its other remedies are alternatives."""
     awaited: str = ""
     """What will probably happen without help, if the next step is to wait for that."""
+    without_outage: str = ""
+    """Whether a problem affects clients, if `outage` is empty."""
+
+    @property
+    def impact(self) -> str:
+        """What the problems mean for clients."""
+        return self.outage or self.without_outage
 
     @property
     def remedy(self) -> Remedy | None:
@@ -53,6 +60,14 @@ class Guidance:
         """The declaration of dead nodes, if the next step is to bring those nodes or their fencing back."""
         remedies = self.finding.remedies if self.finding else ()
         return next((item for item in remedies[1:] if item.pacemaker_change is PacemakerChange.CONFIRM_DEAD), None)
+
+    @property
+    def other_remedies(self) -> tuple[Remedy, ...]:
+        """The remedies of the finding that are no part of the next step."""
+        if self.finding is None:
+            return ()
+        nodes = {remedy.node for remedy in self.finding.chosen_remedies[1:]} if self.is_automatic else set()
+        return tuple(item for item in self.finding.remedies[1:] if not (item.is_automatic and item.node in nodes))
 
     def step_for(self, problem: Finding) -> str:
         """Return the next step if it is for this problem or for one of its effects, and otherwise ""."""

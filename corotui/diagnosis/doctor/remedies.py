@@ -260,6 +260,5 @@ def allow_udp(context: DiagnosisContext, ports: Sequence[int]) -> Remedy:
         title=f"allow UDP {port} between the nodes",
         privileged=False,
         manual=f"Allow UDP {port} in both directions between all nodes. Check the cloud security group{named}, which "
-        "must list itself as a source, the network ACL, and any switches and routers between the nodes. "
-        "Then run `corotui doctor` again, because `corotui network --prove` cannot test a port that corosync uses.",
+        "must list itself as a source, the network ACL, and any switches and routers between the nodes.",
     )

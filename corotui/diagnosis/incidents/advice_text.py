@@ -83,7 +83,7 @@ _PREVENTION = {
     PreventionKind.START_ONLY_BY_PACEMAKER: (
         "Let only Pacemaker start {subject}. Check whether its unit is enabled at boot on {node}."
     ),
-    PreventionKind.READ_LOG: "Find the cause first: run `corotui why` with the log of {node}, if it still exists.",
+    PreventionKind.READ_LOG: "Find the cause first: run `corotui why --from FILE` on the log of {node}, if it exists.",
     PreventionKind.KEEP_JOURNAL: "Keep the journal of {node} across boots: set Storage=persistent in journald.conf.",
 }
 

@@ -67,7 +67,7 @@ def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
         sentence = _NODE_SENTENCES.get(trouble.condition, f"{{names}} {{is}} {trouble.condition}")
     names = format_list(trouble.names, most=_NAMES_IN_HEADLINE)
     if counts and trouble.kind is not HealthKind.LINK:
-        names = format_count(len(trouble.names), _NOUNS.get(trouble.kind, "service"))
+        names = format_count(len(trouble.names), "node" if trouble.condition else _NOUNS.get(trouble.kind, "service"))
     verbs = {"is": "is", "has": "has"} if len(trouble.names) == 1 else {"is": "are", "has": "have"}
     return sentence.format(names=names, **verbs)
 

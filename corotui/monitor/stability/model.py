@@ -122,6 +122,19 @@ def clipped(periods: Iterable[Period], since: float, until: float) -> tuple[Peri
     return united(Period(max(period.since, since), min(period.until, until)) for period in periods)
 
 
+def without(periods: Iterable[Period], gaps: Iterable[Period]) -> tuple[Period, ...]:
+    """Return the parts of the periods that are in none of the gaps."""
+    ordered = united(gaps)
+    parts = []
+    for period in periods:
+        since = period.since
+        for gap in clipped(ordered, period.since, period.until):
+            parts.append(Period(since, gap.since))
+            since = gap.until
+        parts.append(Period(since, period.until))
+    return united(parts)
+
+
 class IntervalKind(StrEnum):
     """What was the case during an interval."""
 

@@ -241,6 +241,22 @@ def with_losses(events: Sequence[RingEvent], disturbances: Sequence[Disturbance]
 
 def recent_events(events: Sequence[RingEvent], stability: Stability | None) -> list[RingEvent]:
     """Return the events from monitoring with the token losses that are recent enough to be shown without a date."""
+    events = _without_repeated_diagnoses(events)
     if stability is None:
-        return list(events)
+        return events
     return with_losses(events, [item for item in stability.past.disturbances if item.at >= stability.until - _UNDATED])
+
+
+def _without_repeated_diagnoses(events: Sequence[RingEvent]) -> list[RingEvent]:
+    """A diagnosis is recorded again when its next step is known, and by each new monitor."""
+    kept = []
+    known: set[str] = set()
+    for event in events:
+        if event.kind is EventKind.DIAGNOSED:
+            if event.text in known:
+                continue
+            known.add(event.text)
+        elif event.severity in (Severity.ERROR, Severity.WARNING):
+            known.clear()
+        kept.append(event)
+    return kept

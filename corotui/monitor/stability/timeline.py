@@ -1,4 +1,4 @@
-"""Divides the past into the cells of a timeline, with a lane for each node, link and service. Pure."""
+"""Divides the past into the cells of a timeline, with lanes for the nodes, links, quorum and services. Pure."""
 
 from __future__ import annotations
 
@@ -11,15 +11,20 @@ from math import ceil
 
 from corotui.classes import dataclass
 from corotui.monitor.stability.model import (
+    RECENT,
     USUAL_TIMEOUT,
+    WEEK,
     Disturbance,
     DisturbanceKind,
     Interval,
     IntervalKind,
     Period,
     RingPast,
+    RingReading,
     ServiceTransition,
+    clipped,
     united,
+    without,
 )
 from corotui.monitor.stability.readings import READING_INTERVAL, highest
 from corotui.stack.pacemaker.services import ServiceState
@@ -28,6 +33,14 @@ _TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosy
 _JOINING = 10.0  # seconds for which a starting node is without quorum
 _FAILOVER = 120.0  # seconds from the loss of a node until its services run elsewhere
 _LAG = 20.0  # seconds by which the history may lag behind the present
+_PLANNED_START = 60.0  # seconds after which a node that was restarted on request should have joined
+SPANS = (
+    *(minutes * 60.0 for minutes in (5, 10, 15, 20, 30, 45)),
+    *(hours * 3600.0 for hours in (1, 2, 3, 6, 12, 24, 48, 96)),
+    WEEK,
+)
+_LEAD = 1.15  # so that the time before the first trouble is visible too
+_MOSTLY = 0.7  # the share of a span that must have been observed
 
 
 class Mark(IntEnum):
@@ -47,6 +60,8 @@ class LaneKind(StrEnum):
 
     NODE = "node"
     LINK = "link"
+    QUORUM = "quorum"
+    TOKEN = "token"  # noqa: S105 - totem's token, not a secret
     SERVICE = "service"
 
 
@@ -57,6 +72,10 @@ class Lane:
     kind: LaneKind
     name: str
     marks: tuple[Mark, ...]
+
+    @property
+    def has_trouble(self) -> bool:
+        return max(self.marks) > Mark.PLANNED
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,17 +105,37 @@ def make_axis(until: float, span: float, cells: int) -> Axis:
     return Axis((int(until // step) + 1 - cells) * step, step, cells)
 
 
+def span_since(at: float, now: float) -> float:
+    """Return the shortest of the usual spans that shows a past time."""
+    return next((span for span in SPANS if span >= (now - at) * _LEAD), SPANS[-1])
+
+
+def fitting_span(past: RingPast, now: float) -> float:
+    """Return the span that shows all trouble of the last hour, or else the latest trouble, or else the calm time."""
+    observed = past.ring_observed
+    known = SPANS[0]
+    for span in SPANS:
+        if sum(period.until - period.since for period in clipped(observed, now - span, now)) >= _MOSTLY * span:
+            known = span
+    times = [item.at for item in past.disturbances if not item.is_planned]
+    times += [change.at for change in past.services if change.state in (ServiceState.DOWN, ServiceState.DEGRADED)]
+    if recent := [at for at in times if at >= now - RECENT]:
+        return min(RECENT, span_since(min(recent), now))
+    if earlier := [at for at in times if at >= now - known]:
+        return span_since(max(earlier), now)
+    return known
+
+
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """The lanes and the graphs of a period."""
+    """The lanes of a period, and the waits for the token."""
 
     axis: Axis
     lanes: tuple[Lane, ...]
-    token: tuple[Mark, ...]
+    token: Lane
     """The lost and late tokens and the retransmissions, including those that belong to no node or link."""
     waits: tuple[float | None, ...]
-    """The longest known wait for the token, in seconds."""
-    latencies: tuple[int | None, ...]
+    """The longest wait for the token, in seconds, if it was longer than usual."""
     timeout: float | None
 
 
@@ -135,19 +174,54 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
         if interval.link is not None:
             lanes = [by_link[interval.link]] if interval.link in by_link else []
         for lane in lanes:
-            _raise(lane, axis.between(interval.since, interval.until), mark)
+            _raise(lane, axis.between(interval.since, _end_of(interval, now)), mark)
     _hide_unused_links(by_link.values(), list(by_node.values()))
-    latencies: list[int | None] = [None] * axis.cells
-    for reading in past.readings:
+    for reading in _notable_readings(past):
         for cell in axis.between(reading.at, reading.at):
             waits[cell] = highest((waits[cell], reading.wait))
-            latencies[cell] = highest((latencies[cell], reading.latency))
     all_lanes = (
         *(Lane(LaneKind.NODE, node, tuple(marks)) for node, marks in by_node.items()),
         *(Lane(LaneKind.LINK, f"link {link}", tuple(marks)) for link, marks in by_link.items()),
+        _quorum_lane(past, axis, now),
         *_service_lanes(past, axis, now),
     )
-    return Timeline(axis, all_lanes, tuple(token), tuple(waits), tuple(latencies), past.timeout)
+    return Timeline(axis, all_lanes, Lane(LaneKind.TOKEN, "token", tuple(token)), tuple(waits), past.timeout)
+
+
+def _notable_readings(past: RingPast) -> Iterator[RingReading]:
+    """Yield the long waits that only sampling has seen. An idle ring holds the token for a fifth of the timeout."""
+    logged = [item.at for item in past.disturbances if item.kind in _WAITS]
+    for reading in past.readings:
+        is_long = (reading.wait or 0.0) >= (past.timeout or USUAL_TIMEOUT) / 2
+        if is_long and not _is_near(logged, reading.at, 3 * READING_INTERVAL):
+            yield reading
+
+
+def _end_of(interval: Interval, now: float) -> float:
+    is_lasting = not interval.has_ended and interval.until >= now - _LAG
+    return now if is_lasting else interval.until
+
+
+def _quorum_lane(past: RingPast, axis: Axis, now: float) -> Lane:
+    """The lane is calm while a node is known to have had quorum."""
+    lacking = [interval for interval in past.intervals if interval.kind is IntervalKind.NO_QUORUM]
+    quorate: list[Period] = []
+    for node, periods in past.observed.items():
+        gaps = [Period(interval.since, _end_of(interval, now)) for interval in lacking if node in interval.nodes]
+        quorate += without(periods, gaps)
+    marks = _observed(quorate, axis, now)
+    for item in past.disturbances:
+        if item.kind is DisturbanceKind.ALL_DOWN and not item.nodes:
+            _raise(marks, axis.between(item.at, item.at), Mark.DOWN)
+        if item.kind is not DisturbanceKind.QUORUM_LOST:
+            continue
+        if item.seconds is None:
+            end = max((_end_of(other, now) for other in lacking if other.since <= item.at + _LAG), default=item.at)
+        else:
+            end = item.at + item.seconds
+        mark = Mark.DISTURBED if item.nodes else Mark.DOWN  # the nodes whose log is missing may have had quorum
+        _raise(marks, axis.between(item.at, max(item.at, end)), Mark.PLANNED if item.is_planned else mark)
+    return Lane(LaneKind.QUORUM, "quorum", tuple(marks))
 
 
 def _marked_intervals(past: RingPast) -> Iterator[tuple[Interval, Mark]]:
@@ -164,7 +238,8 @@ def _marked_intervals(past: RingPast) -> Iterator[tuple[Interval, Mark]]:
         # knet needs two pings to bring the links of a paused node back.
         if interval.link is not None and interval.seconds < near and _is_near(pause_ends, interval.since, near):
             continue
-        if _is_near(planned, interval.since, near):
+        has_not_joined = not interval.has_onset and interval.seconds > _PLANNED_START
+        if _is_near(planned, interval.since, near) and not has_not_joined:
             yield interval, Mark.PLANNED
         else:
             yield interval, Mark.DOWN

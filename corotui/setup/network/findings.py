@@ -50,7 +50,7 @@ def findings(
     return by_severity(
         [
             *names.findings(facts, used, is_complete=is_complete, ip_version=ip_version),
-            *_links(facts, proposals, on_loopback=_is_on_loopback(facts, cluster_ips)),
+            *_links(facts, proposals, cluster_ips),
             *_duplicate_addresses(facts, proposals, cluster_ips),
             *clouds.findings(facts),
             *(finding for proposal in proposals for finding in _link(proposal)),
@@ -67,10 +67,10 @@ def _is_on_loopback(facts: Mapping[str, NodeFacts], cluster_ips: Collection[IpAd
 
 
 def _links(
-    facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal], *, on_loopback: bool
+    facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal], cluster_ips: Collection[IpAddress]
 ) -> Iterator[Finding]:
     usable = [proposal for proposal in proposals if proposal.usable]
-    if len(facts) > 1 and not usable and not on_loopback:
+    if len(facts) > 1 and not usable and not _is_on_loopback(facts, cluster_ips):
         yield Finding(
             Severity.ERROR,
             "no-common-network",
@@ -83,7 +83,8 @@ def _links(
                 ),
             ),
         )
-    if usable and usable[0].kind is LinkKind.ROUTED:
+    is_chosen = not cluster_ips or any(ip in proposal.network for proposal in usable[:1] for ip in cluster_ips)
+    if usable and usable[0].kind is LinkKind.ROUTED and is_chosen:
         yield Finding(
             Severity.INFO,
             "link-is-routed",

@@ -46,7 +46,9 @@ async def remove_from_pacemaker(run: RolloutRun, names: Sequence[str]) -> None:
         arguments += ("" if node_id is None else str(node_id), name)
     result = await _REMOVE_NODES.run(run.shells.shell(staying[0]), *arguments)
     if not result.ok:
-        run.note(f"Pacemaker still lists {joined(names)}. Run `corotui status` for removal instructions.", staying[0])
+        run.note(
+            f"Pacemaker still lists {joined(names)}. Run `corotui status -v` for removal instructions.", staying[0]
+        )
 
 
 def _unused_node_id(run: RolloutRun, name: str) -> int | None:

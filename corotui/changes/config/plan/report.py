@@ -346,3 +346,14 @@ def diffs_by_content(plan: Plan) -> dict[str, tuple[str, ...]]:
         if node.diff:
             names[node.diff] = (*names.get(node.diff, ()), node.name)
     return names
+
+
+def replaces_file(plan: Plan) -> bool:
+    """True if each diff is longer than the new file, as it is for nodes that have the package's sample."""
+    diffs = diffs_by_content(plan)
+    return bool(diffs) and all(diff.count("\n") > plan.conf.count(b"\n") for diff in diffs)
+
+
+def shown_conf(plan: Plan) -> list[str]:
+    """Return the lines of the new file, with secrets redacted."""
+    return _lines(plan.conf.rstrip(b"\n"))[:_MAX_LINES]

@@ -1,0 +1,47 @@
+"""Says whether a problem affects clients, if Pacemaker reports no outage. Pure."""
+
+from __future__ import annotations
+
+from corotui.cluster.phrasing import format_list
+from corotui.monitor.health import Health, HealthKind
+from corotui.monitor.model import Ring
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import PacemakerStatus
+
+_UNKNOWN = "It is not known whether clients are affected."
+_EVIDENT = (HealthKind.SPLIT, HealthKind.ACTIVE_TWICE, HealthKind.PMXCFS_FAILED, HealthKind.GUEST_DOWN)
+"""The problems whose own finding says what they do to clients."""
+_DOUBTS = (
+    *(HealthKind.NO_PRIMARY, HealthKind.WRITES_BLOCKED, HealthKind.NODE_UNCLEAN, HealthKind.PROBE_FAILED),
+    *(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN, HealthKind.UNKNOWN, HealthKind.GUEST_UNKNOWN),
+)
+
+
+def describe_impact(ring: Ring, health: Health, *, runs_pacemaker: bool) -> str:
+    """Return one sentence, or "" if the problem's own finding has the answer."""
+    if health.has(*_EVIDENT):
+        return ""
+    if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
+        return f"Clients cannot use {format_list(list(dict.fromkeys(down)), most=3)}."
+    if health.has(*_DOUBTS):
+        return _UNKNOWN
+    if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
+        return _describe_services(ring)
+    if runs_pacemaker:
+        return _UNKNOWN
+    if not ring.quorate:
+        return "The cluster has no quorum, so the software that depends on it cannot work."
+    if ring.is_proxmox:
+        return "The cluster still has quorum."
+    return "The cluster still has quorum, and runs no Pacemaker services."
+
+
+def _describe_services(ring: Ring) -> str:
+    wanted = [service for service in ring.services if service.state is not ServiceState.DISABLED]
+    if not wanted:
+        return "Pacemaker runs no services, so no client is affected."
+    if not all(service.is_working for service in wanted):
+        return _UNKNOWN
+    if len(wanted) == 1:
+        return f"{wanted[0].name} is still running."
+    return f"All {len(wanted)} services are still running."
