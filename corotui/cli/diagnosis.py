@@ -1,8 +1,7 @@
-"""What `corotui doctor` does for both nodes and files: check the options, and print the diagnosis."""
+"""Prints the diagnosis of `corotui doctor`, for both nodes and files."""
 
 from __future__ import annotations
 
-import argparse
 import math
 import shutil
 import sys
@@ -10,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cli import exit_codes
+from corotui.cli.doctor_options import NEXT
 from corotui.cli.output import Output, finding_lines, remedies_lines, remedy_details
 from corotui.cli.prose import Prose
 from corotui.cluster.finding import (
@@ -30,13 +30,10 @@ from corotui.cluster.finding import (
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
-from corotui.errors import UsageError
 from corotui.monitor.health import Health, HealthState, describe_problems
 from corotui.monitor.pacemaker.codes import DISABLED
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
-NEXT = "next"
-"""The value of --fix that takes the doctor's next steps."""
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."
 _FRAME_ROWS = 3  # an empty line, the reference to the manual and the shell's prompt
@@ -183,17 +180,3 @@ def diagnosis_exit_code(findings: Sequence[Finding]) -> int:
         return exit_codes.UNREACHABLE
     failed = any(finding.severity is Severity.ERROR for finding in findings)
     return exit_codes.FAILED if failed else exit_codes.DONE
-
-
-def check_options(args: argparse.Namespace) -> None:
-    """Raise UsageError for options that cannot be combined."""
-    if args.node is not None and args.fix is None:
-        raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
-    if args.node is not None and args.fix == NEXT:
-        raise UsageError(f"--node cannot be combined with --fix {NEXT}.", changed="")
-    options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
-    options["--run-agents"] = args.run_agents
-    options["--fence-devices"] = args.fence_devices
-    given = [option for option, value in options.items() if value]
-    if given[1:] and given[0] in ("--from", "--at"):
-        raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")

@@ -9,7 +9,7 @@ from contextlib import closing
 from dataclasses import replace
 
 from corotui.cli import exit_codes
-from corotui.cli.diagnosis import NEXT
+from corotui.cli.doctor_options import NEXT
 from corotui.cli.gate import Change, Gate, options_from
 from corotui.cli.host import offer_to_save
 from corotui.cli.outcome import exit_code

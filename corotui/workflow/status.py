@@ -64,7 +64,7 @@ class StatusQuery(Operations):
 
     def recorded_causes(self, ring: Ring, look_back: float) -> list[RingEvent]:
         """Return the causes that a console or `watch` has diagnosed in the last `look_back` seconds, if they last."""
-        if not ring.findings or not self.directory.history_db.exists():
+        if ring.healthy or not self.directory.history_db.exists():
             return []
         from corotui.diagnosis.doctor.recorded_causes import recorded_causes  # a healthy cluster never needs these
         from corotui.monitor.history.store import latest_events

@@ -6,7 +6,7 @@ import argparse
 import time
 
 from corotui.cli import exit_codes
-from corotui.cli.diagnosis import NEXT, check_options, diagnosis_exit_code, print_diagnosis
+from corotui.cli.doctor_options import NEXT, check_options
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
@@ -44,6 +44,8 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if not findings:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
+    from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis  # the logins must not wait for the checks
+
     print_diagnosis(
         findings, time.monotonic() - began, out, health=workflow.doctor.health, guidance=workflow.doctor.guidance
     )

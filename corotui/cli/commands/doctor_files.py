@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import time
 
-from corotui.cli.diagnosis import check_options, diagnosis_exit_code, print_diagnosis
+from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
+from corotui.cli.doctor_options import check_options
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
 from corotui.diagnosis.doctor.from_files import diagnose_files

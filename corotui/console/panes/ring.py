@@ -69,6 +69,7 @@ _SETTLE_TIME = 5.0
 _LOG_PREFIX = regex(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
 """The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
 _LOUD_LEVELS = frozenset({"crit", "error", "warning"})
+_OF_SERVICES = ("resource-", "node-standby")  # the overview and the line about Pacemaker have these findings
 _MIN_LIST = 3  # lines that the timeline leaves to the list below it
 _MIN_TIMELINE = 5  # lines; a lower pane shows only the sentences about the stability
 _MAX_TIMELINE = 36
@@ -202,8 +203,8 @@ class RingPane(ClusterPane):
         recent = recent_events(state.ring_events, ring.stability)
         events = [event for event in recent if (event.fields.code, event.node) not in listed]
         history = render_history(events, self._runs, self._opened, context)
-        own = tuple(finding for finding in ring.findings if not finding.code.startswith("resource-"))
-        rows = render_ring(replace(ring, findings=own), history, context)  # the overview has the services
+        own = tuple(finding for finding in ring.findings if not finding.code.startswith(_OF_SERVICES))
+        rows = render_ring(replace(ring, findings=own), history, context)
         note = self.render_operation_note(state, context)
         return sections(note, [replace(row, line=as_planned(row.line)) for row in rows]) if note else rows
 
