@@ -52,8 +52,8 @@ class LogKind(StrEnum):
     LINK_DOWN = "link-down"  # node_id, link
     LINK_UP = "link-up"  # node_id, link
     PACKET_REJECTED = "packet-rejected"
-    TOKEN_LATE = "token-late"  # noqa: S105  # seconds
-    TOKEN_LOST = "token-lost"  # noqa: S105  # seconds
+    TOKEN_LATE = "token-late"  # noqa: S105 - totem's token, not a secret; the value is in seconds
+    TOKEN_LOST = "token-lost"  # noqa: S105 - totem's token, not a secret; the value is in seconds
     RETRANSMIT = "retransmit"
     RECEIVE_FAILED = "receive-failed"
     PAUSE = "pause"  # seconds, stamp
