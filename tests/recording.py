@@ -3,8 +3,8 @@
     python -m tests.recording            # screenshots/recording.cast and recording.svg
     python -m tests.recording --film     # regenerate the SVG from the existing recording.cast
 
-Starts three bare nodes, builds a cluster from source by keys, blocks a node's firewall, runs the doctor, applies its
-fix, and removes the nodes again. It has the same requirements as `corotui practice`.
+Starts three nodes with Pacemaker, blocks a node's firewall, waits for the cause, applies its fix, and removes the nodes
+again. It has the same requirements as `corotui practice`.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ from itertools import groupby, pairwise
 from pathlib import Path
 
 from corotui import practice
-from tests.support.nodes.console_driver import OVERVIEW, PROMPT
-from tests.support.nodes.release_archives import local_mirror, rows_below_default
+from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.console_driver import PROMPT
+from tests.support.nodes.pacemaker import running_resources
 from tests.support.screen_emulator import Look, Screen
 from tests.support.screen_film import render_film
 from tests.support.terminal import Terminal
 
 FOLDER = Path(__file__).parent.parent / "screenshots"
-NAME = "recording"
+NAME = "db"
 SIZE = (80, 24)
 TIMEOUT = 900.0  # seconds to wait for a screen
 PAUSE = 0.6  # seconds without output after which the screen counts as stable
-SHOWN = {True: 2.2, False: 0.8}  # seconds per picture, by whether it waits for a key
-STAND_IN = "mirror.example"
+SHOWN = {True: 3.0, False: 1.0}  # seconds per picture, by whether it waits for a key
 
 
 class Recorder:
@@ -62,36 +62,18 @@ class Recorder:
         self.until(condition)
 
 
-def without_hosts(text: str) -> str:
-    """Replace the host of each URL with a placeholder of the same length, to hide the local package mirror."""
-    return re.sub(r"(?<=://)[\w.-]+", lambda host: STAND_IN[: len(host[0])].ljust(len(host[0]), "-"), text)
-
-
-def set_up(recorder: Recorder, mirror: Path, version: str) -> None:
-    """Choose a release and its mirror. Otherwise press Enter for each step and y for each prompt, until quorum."""
-    recorder.until(waits_for_a_key)
-    recorder.press("Enter", lambda text: "no other cluster" in text)
-    recorder.press("Enter", lambda text: "c release" in text)
-    for key in ("c", *["Down"] * rows_below_default(version), "Enter", "e", "Tab", "Tab", str(mirror), "Enter"):
-        recorder.press(key, bool)
-    while OVERVIEW not in recorder.console.screen.text:
-        recorder.press("y" if PROMPT in recorder.console.screen.text else "Enter", waits_for_a_key)
-    recorder.until(lambda text: "● healthy" in text)
-
-
 def waits_for_a_key(text: str) -> bool:
     """True if the console is waiting for the operator."""
     return PROMPT in text or "↵" in text.splitlines()[-1]
 
 
 def break_and_fix(recorder: Recorder) -> None:
-    """Inject a firewall fault, then diagnose and fix it with the doctor."""
+    """Inject a firewall fault, and take the next step on the overview until the cluster is healthy."""
+    recorder.until(lambda text: "2 services up" in text or "Nothing has failed" in text)
     practice.inject("host-firewall", "node3", name=NAME)
-    recorder.until(lambda text: "2 of 3 members" in text)
-    recorder.press("3", lambda text: "certain" in text and "show the fix" in text)
-    recorder.press("Enter", lambda text: PROMPT in text)
-    recorder.press("y", lambda text: "Fixed:" in text and "3 of 3 members" in text)
-    recorder.press("1", lambda text: OVERVIEW in text and "● healthy" in text)
+    recorder.until(lambda text: "was fenced" in text and "Press f" in " ".join(text.split()))
+    recorder.press("f", lambda text: PROMPT in text)
+    recorder.press("y", lambda text: "3 of 3 members" in text and "Next step" not in text and waits_for_a_key(text))
 
 
 @dataclass(frozen=True)
@@ -99,7 +81,7 @@ class Picture:
     """A screen that was stable for a moment."""
 
     scene: tuple[str, ...]
-    """The navigation, title, footer and header, without counters. Pictures with the same value belong to one scene."""
+    """The header, the first problem and the footer, without times. Pictures with the same value belong to one scene."""
     waits: bool
     cells: list[list[Look]]
 
@@ -112,9 +94,7 @@ def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
         screen.feed(text.encode())
         lines = screen.text.splitlines()
         if after - at > PAUSE and "".join(lines[2:4]).strip():
-            scene = (lines[1], re.sub(r"[◐\d].*", "", lines[2][17:]).strip(), lines[-1], re.sub(r"\d+ s", "", lines[0]))
-            if "build tools" in screen.text:  # each component of a build is a scene
-                scene += (str(screen.text.count("✓")),)
+            scene = tuple(re.sub(r"[\d:]+ s|\d\d:[\d:]+", "", line) for line in (lines[0], lines[3], lines[-1]))
             seen.append(Picture(scene, waits_for_a_key(screen.text), screen.cells))
     kept: list[Picture] = []
     for _, group in groupby(seen, key=lambda picture: picture.scene):
@@ -132,20 +112,19 @@ def film(cast: Path) -> str:
 
 def record(cast: Path) -> None:
     """Record an asciicast on a temporary practice cluster."""
-    cluster = practice.up(NAME, practice.Shape(nodes=3))
+    cluster = practice.up(NAME, practice.Shape(pacemaker=True))
     try:
+        corotui("apply", cluster.directory, "--yes").check_returncode()
+        running_resources(cluster, "node1", [node.name for node in cluster.nodes])
         console = Terminal(str(cluster.directory), size=SIZE)
         recorder = Recorder(console)
-        with local_mirror() as (mirror, version):
-            set_up(recorder, mirror, version)
         break_and_fix(recorder)
         console.press("q")
         console.end()
     finally:
         practice.down(NAME)
     header = {"version": 2, "width": SIZE[0], "height": SIZE[1], "idle_time_limit": 2, "title": "corotui"}
-    shown = [(at, kind, without_hosts(text)) for at, kind, text in recorder.output]
-    cast.write_text("".join(json.dumps(line, ensure_ascii=False) + "\n" for line in (header, *shown)))
+    cast.write_text("".join(json.dumps(line, ensure_ascii=False) + "\n" for line in (header, *recorder.output)))
 
 
 def main() -> int:

@@ -128,7 +128,7 @@ class Camera:
         await self.take_wide(f"{name}-wide")
 
     async def take_still(self, name: str, looks: tuple[str, ...]) -> None:
-        """Stop the monitoring, and save this moment at both sizes, also with the looks "light" or "ascii"."""
+        """Stop the monitoring, and save this moment at both sizes, and small with the looks "light" or "ascii"."""
         self._session.background.cancel_watch("ring")
         now = time.time()
         style = self._app.style_context
@@ -137,7 +137,7 @@ class Camera:
             style.ascii = look == "ascii"
             self._app.use_theme("light" if look == "light" else "dark")
             await self._pilot.pause(1)
-            await self.take_both(f"{name}-{look}".rstrip("-"))
+            await (self.take(f"{name}-{look}") if look else self.take_both(name))
         style.now = time.time
         self._session.watch_ring()
 

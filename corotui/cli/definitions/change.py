@@ -511,8 +511,8 @@ a change of the quorum device, and a reboot whose command contains a password ne
 one, they can only be closed with --forget.
 
 On a terminal, the command shows its plan and prompts for confirmation. Without a terminal, only --forget and a takeover
-need --yes. A harm that was accepted with the change and has not happened yet needs no --allow-* flag, unless it is a
-reset or an unknown impact. Any other harm requires confirmation or the matching flag.
+need --yes. A harm that was accepted with the change needs no --allow-* flag, unless it is a reset, an unknown impact,
+or an outage or data loss that has happened already. Any other harm requires confirmation or the matching flag.
 
 Use --forget if the change can be neither finished nor rolled back, for example because a node is permanently down. It
 shows the state of each node, prompts for confirmation and closes the change in the journal. No node is changed.""",

@@ -76,7 +76,7 @@ def render_membership(ring: Ring, context: RenderContext) -> list[Row]:
 
 def render_quorum_services(ring: Ring, context: RenderContext) -> list[Row]:
     """Return the quorum device and /etc/pve, if the cluster has them."""
-    return [*_render_device(ring), *_render_pmxcfs(ring, context)]
+    return [*render_device(ring), *_render_pmxcfs(ring, context)]
 
 
 def as_planned(line: StyledLine) -> StyledLine:
@@ -259,7 +259,7 @@ def latency_text(microseconds: int | None) -> str:
     return "" if microseconds is None else format_latency(microseconds / 1000)
 
 
-def _render_device(ring: Ring) -> list[Row]:
+def render_device(ring: Ring) -> list[Row]:
     """Return a row with the quorum device's host and the number of nodes that count its vote."""
     views = [node for node in ring.nodes if node.reachable and node.device is not None]
     devices = [view.device for view in views if view.device is not None]
