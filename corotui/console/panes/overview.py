@@ -75,6 +75,7 @@ class OverviewPane(ClusterPane):
         self._down: set[str] = set()
         self._has_new_outage = False
         self._has_causes = False
+        self._has_timeline = False
         self._above = Horizontal(self.row_list)
         self._events = RowList(focusable=False)
         self._preview = RowList(focusable=False)
@@ -132,8 +133,10 @@ class OverviewPane(ClusterPane):
         self._down = down
         if is_planned_work(state, overview.troubles):
             rows = [LazyRow(partial(_planned, row), row.about) for row in rows]
+        timeline = self._render_timeline(ring, len(rows), context) if reboot is None else []
+        self._has_timeline = bool(timeline)
         if reboot is None:
-            return sections(rows, self._render_timeline(ring, len(rows), context))
+            return sections(rows, timeline)
         return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
 
     def _render_causes(self, ring: Ring, context: RenderContext, most: int) -> list[Row]:
@@ -156,16 +159,17 @@ class OverviewPane(ClusterPane):
         return diagnosis.guidance.finding
 
     def _render_timeline(self, ring: Ring, used: int, context: RenderContext) -> list[Row]:
-        """Return the timeline, if all of its trouble fits above the events."""
+        """Return the timeline, if all of its trouble fits. A low pane leaves out the events for that."""
         height = self.last_size.height
-        room = min(_MAX_TIMELINE, height - (height // 3 if self._is_tall else _MIN_EVENTS_HEIGHT) - used - 3)
+        room = min(_MAX_TIMELINE, height - (height // 3 if self._is_tall else 0) - used - 2)
         if ring.stability is None or room < _MIN_TIMELINE:
             return []
         if self._timeline is None:
             from corotui.console.timeline_view import TimelineView  # imported late to speed up the first frame
 
             self._timeline = TimelineView(self.console)
-        rows = self._timeline.render(ring, context, room, limit=height)
+        wanted = room if self._is_tall else max(_MIN_TIMELINE, room - _MIN_EVENTS_HEIGHT)
+        rows = self._timeline.render(ring, context, wanted, limit=height)
         return rows if len(rows) <= room else []
 
     def _render_reboot(self, reboot: RebootStatus, context: RenderContext) -> list[Row]:
@@ -224,10 +228,10 @@ class OverviewPane(ClusterPane):
             recent = [event for event in recent if event.kind is not EventKind.DIAGNOSED]
         has_preview = self._is_tall and width >= WIDE
         least = height // 3 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(recent))
-        if (self.state.reboot is not None or self._down) and not has_preview:
-            least = 0  # the services matter more
+        if (self.state.reboot is not None or self._down or self._has_timeline) and not has_preview:
+            least = 0  # the rows above matter more
         below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
-        if not recent and not has_preview:
+        if (not recent or below < 2) and not has_preview:
             below = 0
         self._below.styles.height = below
         self._preview.display = has_preview
