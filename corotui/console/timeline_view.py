@@ -15,6 +15,7 @@ from corotui.console.session import Session
 from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.history.store import stored_past
+from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import (
@@ -28,7 +29,15 @@ from corotui.monitor.stability.model import (
 )
 from corotui.monitor.stability.observation import describe_observation
 from corotui.monitor.stability.text import describe_disturbance
-from corotui.monitor.stability.timeline import SPANS, Axis, Timeline, fitting_span, make_axis, make_timeline
+from corotui.monitor.stability.timeline import (
+    SPANS,
+    Axis,
+    Timeline,
+    fitting_span,
+    make_axis,
+    make_timeline,
+    with_unlogged_outages,
+)
 
 _CHOICES: Final = {"fit": 0.0, "hour": 3600.0, "day": 86400.0, "week": WEEK}
 _RELOAD = 600.0  # seconds; in between, monitoring has all that the history adds
@@ -36,6 +45,12 @@ _REFIT = 10.0  # seconds
 _MAX_NODES = 3  # whose activity is read for one moment
 _FAILED_ACTION = 30.0  # seconds before a failed action that are examined
 _NOTHING = RingPast()
+
+
+def _links_down(ring: Ring) -> list[int]:
+    """Return the links that are down between members. The finding is an error if a node is missing."""
+    findings = [item for item in ring.findings if item.code == LINK_DOWN and item.severity is Severity.WARNING]
+    return [link for finding in findings for link in finding.links]
 
 
 class TimelineView:
@@ -113,6 +128,8 @@ class TimelineView:
             nodes = [view.name for view in ring.nodes]
             self._built = past, make_timeline(past, nodes, (link.link for link in ring.links), axis, context.now)
         timeline = self._built[1]
+        if not is_old:
+            timeline = with_unlogged_outages(timeline, _links_down(ring))
         below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
         rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))

@@ -40,10 +40,15 @@ def test_screens_say_each_sentence_once_and_show_the_cause_and_the_next_step(gro
 
 
 @pytest.mark.parametrize("group", range(GROUPS))
-def test_one_problem_fits_on_twelve_lines_without_the_commands_that_corotui_runs(group: int, monkeypatch) -> None:
+def test_doctor_prints_one_problem_on_twelve_lines_with_a_true_impact_and_no_shell_text(
+    group: int, monkeypatch
+) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     for path in PATHS[group::GROUPS]:
-        text = re.sub(r"/\S*corotui-tests-case-\w+", "db", load_case(path).replay("doctor").stdout)
+        case = load_case(path)
+        text = re.sub(r"/\S*corotui-tests-case-\w+", "db", case.replay("doctor").stdout)
+        if case.before.is_served is False and case.after.is_served is False:
+            assert not re.search("still running|[Nn]o client", text), text
         assert not re.search(r"(?m)^ +\w+ # (nft|for|\[) ", text), text
         if len(re.findall(r", (?:certain|likely)\]", text)) == 1:
             assert sum(len(wrap_prose(line, 80)) for line in text.splitlines()) <= 12, f"{path.name}\n{text}"

@@ -162,7 +162,7 @@ class OverviewPane(ClusterPane):
         """Return the timeline, if all of its trouble fits. A low pane leaves out the events for that."""
         height = self.last_size.height
         room = min(_MAX_TIMELINE, height - (height // 3 if self._is_tall else 0) - used - 2)
-        if ring.stability is None or room < _MIN_TIMELINE:
+        if ring.stability is None or not ring.stability.observed or room < _MIN_TIMELINE:
             return []
         if self._timeline is None:
             from corotui.console.timeline_view import TimelineView  # imported late to speed up the first frame

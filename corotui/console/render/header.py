@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import Severity, worst_severity
 from corotui.cluster.phrasing import format_age, format_count
 from corotui.console.render.layout import (
     GLYPHS,
@@ -138,7 +138,8 @@ def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) 
     """Return the glyph and the style of the bar. Planned work is never red."""
     if is_planned_work(state, troubles) and not is_stale:
         return "busy", "working"
-    if troubles and troubles[0].severity is Severity.ERROR:
+    diagnosed = state.current_diagnosis.problems if state.current_diagnosis else ()
+    if troubles and Severity.ERROR in (troubles[0].severity, worst_severity(diagnosed)):
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"
 

@@ -118,9 +118,9 @@ def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *,
     guidance = diagnosis.guidance
     if guidance.impact:
         rows += context.text(guidance.impact, first="  ")
-    keys = "Press f for the fix." if offers_fix else "Press 3 for the instructions."
+    keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."
     if guidance.finding is None:
-        keys = "Press 3 for the evidence."
+        keys = "Run `corotui doctor` for the evidence."
     if guidance.title:
         rows += context.text(f"{guidance.title}. {keys}", first=StyledLine(("  Next step: ", "accent")), indent=2)
     elif diagnosis.is_complete:

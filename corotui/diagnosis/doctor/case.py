@@ -62,8 +62,8 @@ def advise(case: Case, findings: Sequence[Finding]) -> tuple[Health | None, Guid
     health = with_outages(cluster_health(ring), findings)
     guidance = guide(case.context, findings, health)
     if not guidance.outage and any(finding.role is Role.PROBLEM for finding in findings):
-        runs_pacemaker = any(node.facts.pacemaker_running for node in case.context.nodes if node.reachable)
-        guidance = replace(guidance, without_outage=describe_impact(ring, health, runs_pacemaker=runs_pacemaker))
+        has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
+        guidance = replace(guidance, without_outage=describe_impact(ring, health, has_pacemaker=has_pacemaker))
     return health, guidance
 
 

@@ -8,6 +8,7 @@ from corotui.monitor.model import Ring
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
+_MAX_NAMES = 3
 _UNKNOWN = "It is not known whether clients are affected."
 _EVIDENT = (HealthKind.SPLIT, HealthKind.ACTIVE_TWICE, HealthKind.PMXCFS_FAILED, HealthKind.GUEST_DOWN)
 """The problems whose own finding says what they do to clients."""
@@ -17,7 +18,7 @@ _DOUBTS = (
 )
 
 
-def describe_impact(ring: Ring, health: Health, *, runs_pacemaker: bool) -> str:
+def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool) -> str:
     """Return one sentence, or "" if the problem's own finding has the answer."""
     if health.has(*_EVIDENT):
         return ""
@@ -27,13 +28,15 @@ def describe_impact(ring: Ring, health: Health, *, runs_pacemaker: bool) -> str:
         return _UNKNOWN
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
         return _describe_services(ring)
-    if runs_pacemaker:
+    if health.has(HealthKind.PACEMAKER_STOPPED):
+        return "Pacemaker is stopped, so it provides no service."
+    if has_pacemaker:
         return _UNKNOWN
     if not ring.quorate:
         return "The cluster has no quorum, so the software that depends on it cannot work."
     if ring.is_proxmox:
         return "The cluster still has quorum."
-    return "The cluster still has quorum, and runs no Pacemaker services."
+    return "No client should be affected: the cluster has quorum, and no services."
 
 
 def _describe_services(ring: Ring) -> str:
@@ -42,6 +45,6 @@ def _describe_services(ring: Ring) -> str:
         return "Pacemaker runs no services, so no client is affected."
     if not all(service.is_working for service in wanted):
         return _UNKNOWN
-    if len(wanted) == 1:
-        return f"{wanted[0].name} is still running."
-    return f"All {len(wanted)} services are still running."
+    if len(wanted) > _MAX_NAMES:
+        return f"All {len(wanted)} services are still running."
+    return f"{format_list([service.name for service in wanted])} {'is' if len(wanted) == 1 else 'are'} still running."

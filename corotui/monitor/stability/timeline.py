@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from enum import IntEnum, StrEnum
 from itertools import pairwise
 from math import ceil
@@ -186,6 +187,22 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
         *_service_lanes(past, axis, now),
     )
     return Timeline(axis, all_lanes, Lane(LaneKind.TOKEN, "token", tuple(token)), tuple(waits), past.timeout)
+
+
+def with_unlogged_outages(timeline: Timeline, links: Iterable[int]) -> Timeline:
+    """Return the timeline in which these links, which are down now, are not calm unless a failure was logged.
+
+    knet logs nothing about a path that has never been up.
+    """
+    names = {f"link {link}" for link in links}
+    lanes = []
+    for lane in timeline.lanes:
+        if lane.kind is LaneKind.LINK and lane.name in names and not lane.has_trouble:
+            earlier = [Mark.UNOBSERVED if mark is Mark.CALM else mark for mark in lane.marks[:-1]]
+            lanes.append(Lane(lane.kind, lane.name, (*earlier, Mark.DOWN)))
+        else:
+            lanes.append(lane)
+    return replace(timeline, lanes=tuple(lanes))
 
 
 def _notable_readings(past: RingPast) -> Iterator[RingReading]:
