@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import MEMBER_MISSING, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark
 from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
@@ -36,7 +36,7 @@ from corotui.monitor.stability.timeline import (
     fitting_span,
     make_axis,
     make_timeline,
-    with_unlogged_outages,
+    with_present_faults,
 )
 
 _CHOICES: Final = {"fit": 0.0, "hour": 3600.0, "day": 86400.0, "week": WEEK}
@@ -128,8 +128,9 @@ class TimelineView:
             nodes = [view.name for view in ring.nodes]
             self._built = past, make_timeline(past, nodes, (link.link for link in ring.links), axis, context.now)
         timeline = self._built[1]
-        if not is_old:
-            timeline = with_unlogged_outages(timeline, _links_down(ring))
+        if not is_old and not self._console.state.has_planned_symptoms:
+            missing = {finding.node for finding in ring.findings if finding.code == MEMBER_MISSING}
+            timeline = with_present_faults(timeline, missing, _links_down(ring))
         below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
         rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))

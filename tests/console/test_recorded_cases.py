@@ -40,9 +40,7 @@ def test_screens_say_each_sentence_once_and_show_the_cause_and_the_next_step(gro
 
 
 @pytest.mark.parametrize("group", range(GROUPS))
-def test_doctor_prints_one_problem_on_twelve_lines_with_a_true_impact_and_no_shell_text(
-    group: int, monkeypatch
-) -> None:
+def test_doctor_prints_one_problem_on_twelve_lines_with_its_true_impact(group: int, monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     for path in PATHS[group::GROUPS]:
         case = load_case(path)

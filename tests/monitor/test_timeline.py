@@ -22,7 +22,7 @@ from corotui.monitor.stability.model import (
     RingReading,
     ServiceTransition,
 )
-from corotui.monitor.stability.timeline import Axis, Mark, fitting_span, make_axis, make_timeline, with_unlogged_outages
+from corotui.monitor.stability.timeline import Axis, Mark, fitting_span, make_axis, make_timeline, with_present_faults
 from tests.support.ring_logs import write
 from tests.support.stability import failed_link, generated_past, paused
 
@@ -192,8 +192,8 @@ def test_move_after_a_lost_node_is_not_planned_and_a_move_in_a_gap_has_no_time()
     assert lanes(past)["db"] == "--!....---"
 
 
-def test_link_that_is_down_without_a_logged_failure_is_not_calm() -> None:
+def test_node_or_link_that_is_down_without_a_logged_failure_is_not_calm() -> None:
     past = RingPast((failed_link("node1", 1, 500, None),), OBSERVED)
-    timeline = with_unlogged_outages(make_timeline(past, NAMES, (0, 1), Axis(0, 60, 10), 599), (0, 1))
-    links = ["".join(map(_LETTERS.get, lane.marks)) for lane in timeline.lanes[3:5]]
-    assert links == [".........o", "--------oo"]
+    timeline = with_present_faults(make_timeline(past, NAMES, (0, 1), Axis(0, 60, 10), 599), {"node3"}, (0, 1))
+    found = ["".join(map(_LETTERS.get, lane.marks)) for lane in timeline.lanes[1:5]]
+    assert found == ["----------", "---------o", ".........o", "--------oo"]

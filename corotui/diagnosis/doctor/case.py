@@ -61,9 +61,10 @@ def advise(case: Case, findings: Sequence[Finding]) -> tuple[Health | None, Guid
     ring = replace(ring, change=next(iter(case.unfinished or ()), None))
     health = with_outages(cluster_health(ring), findings)
     guidance = guide(case.context, findings, health)
-    if not guidance.outage and any(finding.role is Role.PROBLEM for finding in findings):
+    if any(finding.role is Role.PROBLEM for finding in findings):
         has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
-        guidance = replace(guidance, without_outage=describe_impact(ring, health, has_pacemaker=has_pacemaker))
+        clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
+        guidance = replace(guidance, clients=clients)
     return health, guidance
 
 

@@ -29,13 +29,13 @@ class Guidance:
     """The finding whose first remedy is the next step. Its other remedies are alternatives."""
     awaited: str = ""
     """What will probably happen without help, if the next step is to wait for that."""
-    without_outage: str = ""
-    """Whether a problem affects clients, if `outage` is empty."""
+    clients: str = ""
+    """Whether a problem affects clients, unless `outage` says that."""
 
     @property
     def impact(self) -> str:
         """What the problems mean for clients."""
-        return self.outage or self.without_outage
+        return f"{self.outage} {self.clients}".strip()
 
     @property
     def remedy(self) -> Remedy | None:

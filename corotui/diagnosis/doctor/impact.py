@@ -1,4 +1,4 @@
-"""Says whether a problem affects clients, if Pacemaker reports no outage. Pure."""
+"""Says whether a problem affects clients. Pure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from corotui.stack.pacemaker.status import PacemakerStatus
 
 _MAX_NAMES = 3
 _UNKNOWN = "It is not known whether clients are affected."
-_EVIDENT = (HealthKind.SPLIT, HealthKind.ACTIVE_TWICE, HealthKind.PMXCFS_FAILED, HealthKind.GUEST_DOWN)
+_EVIDENT = (HealthKind.SPLIT, HealthKind.PMXCFS_FAILED, HealthKind.GUEST_DOWN)
 """The problems whose own finding says what they do to clients."""
 _DOUBTS = (
     *(HealthKind.NO_PRIMARY, HealthKind.WRITES_BLOCKED, HealthKind.NODE_UNCLEAN, HealthKind.PROBE_FAILED),
@@ -18,9 +18,11 @@ _DOUBTS = (
 )
 
 
-def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool) -> str:
-    """Return one sentence, or "" if the problem's own finding has the answer."""
-    if health.has(*_EVIDENT):
+def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outage: bool) -> str:
+    """Return one sentence, or "" if the outage or the problem's own finding has the answer."""
+    if health.has(HealthKind.ACTIVE_TWICE):
+        return "Clients can reach either copy, so their data can diverge."
+    if has_outage or health.has(*_EVIDENT):
         return ""
     if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
         return f"Clients cannot use {format_list(list(dict.fromkeys(down)), most=3)}."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from enum import IntEnum, StrEnum
 from itertools import pairwise
@@ -189,17 +189,18 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
     return Timeline(axis, all_lanes, Lane(LaneKind.TOKEN, "token", tuple(token)), tuple(waits), past.timeout)
 
 
-def with_unlogged_outages(timeline: Timeline, links: Iterable[int]) -> Timeline:
-    """Return the timeline in which these links, which are down now, are not calm unless a failure was logged.
-
-    knet logs nothing about a path that has never been up.
-    """
-    names = {f"link {link}" for link in links}
+def with_present_faults(timeline: Timeline, nodes: Container[str | None], links: Iterable[int]) -> Timeline:
+    """Return the timeline in which these nodes and links are down now, even if the logs do not show that."""
+    link_names = {f"link {link}" for link in links}
     lanes = []
     for lane in timeline.lanes:
-        if lane.kind is LaneKind.LINK and lane.name in names and not lane.has_trouble:
-            earlier = [Mark.UNOBSERVED if mark is Mark.CALM else mark for mark in lane.marks[:-1]]
+        earlier = lane.marks[:-1]
+        if lane.kind is LaneKind.LINK and lane.name in link_names and not lane.has_trouble:
+            # knet logs nothing about a path that has never been up.
+            earlier = tuple(Mark.UNOBSERVED if mark is Mark.CALM else mark for mark in earlier)
             lanes.append(Lane(lane.kind, lane.name, (*earlier, Mark.DOWN)))
+        elif lane.kind is LaneKind.NODE and lane.name in nodes:
+            lanes.append(Lane(lane.kind, lane.name, (*earlier, max(lane.marks[-1], Mark.DOWN))))
         else:
             lanes.append(lane)
     return replace(timeline, lanes=tuple(lanes))
