@@ -86,6 +86,8 @@ def _render_step(guidance: Guidance, context: RenderContext) -> list[Row]:
         step = f"{guidance.title}. Press Enter."
     elif guidance.alternative is not None:
         step += " If you cannot do that, press f."
+    elif guidance.finding is not None and guidance.finding.chosen_remedies:  # a retry, after the manual step
+        step = f"{guidance.title}, then press Enter to try again."
     elif guidance.remedy is not None and guidance.remedy.manual_commands:
         step += " To copy the command, press y."
     if guidance.remedy is None:

@@ -139,6 +139,8 @@ def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) 
     if is_planned_work(state, troubles) and not is_stale:
         return "busy", "working"
     diagnosed = state.current_diagnosis.problems if state.current_diagnosis else ()
+    if troubles and troubles[0].kind is HealthKind.UNSTABLE:
+        diagnosed = ()  # the bar would be red for the wrong reason
     if troubles and Severity.ERROR in (troubles[0].severity, worst_severity(diagnosed)):
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"

@@ -41,6 +41,8 @@ class _Table(TableElement):
                 if cell:
                     yield Padding.indent(Text(f"{head}: {cell}" if head else cell), indent)
                     indent = 4
+            if len(heads) > 3:  # long records would run together
+                yield Text()
 
 
 class _Prose(Markdown):

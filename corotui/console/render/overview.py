@@ -69,7 +69,9 @@ def render_problems(
     if (taken_at := stale_services_time(ring, context.now)) is not None:
         text = f"The services are shown as they were at {format_clock(taken_at)}."
         rows += context.text(text, style="needs", first=mark("old"))
-    if failover := describe_failover(ring, context.now):
+    failover = describe_failover(ring, context.now)
+    is_blocked = ring.pacemaker is not None and not ring.pacemaker.may_run_resources
+    if failover and not (causes and is_blocked):  # a diagnosis says itself that Pacemaker is waiting for quorum
         rows += context.text(failover, style="strong", first=mark("running"))
     if causes:
         rows += causes
@@ -116,6 +118,9 @@ def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *,
     first, *others = diagnosis.problems
     rows = _render_cause(first, first.what, context)
     guidance = diagnosis.guidance
+    effect = guidance.finding
+    if effect is not None and effect.key != first.key and effect.what not in guidance.impact:
+        rows += context.text(effect.what, first="  ")[:_MAX_CAUSE_LINES]  # the next step is about this effect
     if guidance.impact:
         rows += context.text(guidance.impact, first="  ")
     keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."

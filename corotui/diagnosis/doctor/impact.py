@@ -5,6 +5,7 @@ from __future__ import annotations
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import Health, HealthKind
 from corotui.monitor.model import Ring
+from corotui.monitor.overview.nodes import OverviewNode, overview_nodes
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
@@ -47,6 +48,14 @@ def _describe_services(ring: Ring) -> str:
         return "Pacemaker runs no services, so no client is affected."
     if not all(service.is_working for service in wanted):
         return _UNKNOWN
+    # Pacemaker reports a dead node's services as started until the membership changes.
+    silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
+    if any(silent.intersection(service.main.serving) for service in wanted):
+        return _UNKNOWN
     if len(wanted) > _MAX_NAMES:
         return f"All {len(wanted)} services are still running."
     return f"{format_list([service.name for service in wanted])} {'is' if len(wanted) == 1 else 'are'} still running."
+
+
+def _is_cut_off(node: OverviewNode) -> bool:
+    return bool(node.links) and all(link.peers and not link.connected for link in node.links)

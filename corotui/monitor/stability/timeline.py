@@ -183,7 +183,7 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
     all_lanes = (
         *(Lane(LaneKind.NODE, node, tuple(marks)) for node, marks in by_node.items()),
         *(Lane(LaneKind.LINK, f"link {link}", tuple(marks)) for link, marks in by_link.items()),
-        _quorum_lane(past, axis, now),
+        _quorum_lane(past, len(nodes), axis, now),
         *_service_lanes(past, axis, now),
     )
     return Timeline(axis, all_lanes, Lane(LaneKind.TOKEN, "token", tuple(token)), tuple(waits), past.timeout)
@@ -220,7 +220,7 @@ def _end_of(interval: Interval, now: float) -> float:
     return now if is_lasting else interval.until
 
 
-def _quorum_lane(past: RingPast, axis: Axis, now: float) -> Lane:
+def _quorum_lane(past: RingPast, node_count: int, axis: Axis, now: float) -> Lane:
     """The lane is calm while a node is known to have had quorum."""
     lacking = [interval for interval in past.intervals if interval.kind is IntervalKind.NO_QUORUM]
     quorate: list[Period] = []
@@ -237,7 +237,8 @@ def _quorum_lane(past: RingPast, axis: Axis, now: float) -> Lane:
             end = max((_end_of(other, now) for other in lacking if other.since <= item.at + _LAG), default=item.at)
         else:
             end = item.at + item.seconds
-        mark = Mark.DISTURBED if item.nodes else Mark.DOWN  # the nodes whose log is missing may have had quorum
+        is_minority = 0 < len(item.nodes) < node_count / 2  # the nodes whose log is missing may have had quorum
+        mark = Mark.DISTURBED if is_minority else Mark.DOWN
         _raise(marks, axis.between(item.at, max(item.at, end)), Mark.PLANNED if item.is_planned else mark)
     return Lane(LaneKind.QUORUM, "quorum", tuple(marks))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from xml.etree import ElementTree as ET
@@ -23,13 +24,14 @@ from corotui.diagnosis.doctor.diagnose import group_by_cause
 from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.impact import describe_impact
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
-from corotui.monitor.health import cluster_health
+from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.pacemaker.codes import UNCLEAN
@@ -516,3 +518,16 @@ async def test_database_whose_address_is_stopped_is_not_said_to_lack_its_primary
 def test_error_is_looked_for_on_the_node_whose_failure_only_the_cib_has() -> None:
     state = overviews.database().ring.pacemaker
     assert "` on node9," in where_to_look(state, overviews.DB, ["node9"])
+
+
+async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_has_noticed(scene: Scene) -> None:
+    await scene.guidance()
+    ring = with_pacemaker(
+        scene.found.context.ring, next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
+    )
+    (primary,) = [node for service in ring.services for node in service.main.promoted]
+    health = Health(())
+    impact = partial(describe_impact, health=health, has_pacemaker=True, has_outage=False)
+    silent = tuple(replace(view, reachable=view.name != primary) for view in ring.nodes)
+    assert "still running" in impact(ring)
+    assert "still running" not in impact(replace(ring, nodes=silent))

@@ -63,3 +63,11 @@ def test_finding_is_gone_after_its_advice_was_taken(kind: DisturbanceKind, secon
     (finding,) = thin_margins(item)
     token = int(re.search(r"token: (\d+)", finding.remedies[0].manual)[1])
     assert thin_margins(item, timeout=token / 1000 + 0.65) == []
+
+
+def test_review_without_a_responding_member_proposes_no_timeout() -> None:
+    evidence = reviews.cluster()
+    ring = with_past(evidence.ring, NOW, *paused("node2", NOW - 60, 4.2))
+    stability = replace(ring.stability, timers=TokenTimers(3.65, 2.7, 0.9))
+    review = reviews.review(replace(evidence, ring=replace(ring, stability=stability, members=())))
+    assert [finding.remedies for finding in review.findings if finding.code == "token-margin-thin"] == [()]

@@ -136,7 +136,9 @@ def _token(evidence: ReviewEvidence) -> Iterator[Finding]:
 
 def _latency(evidence: ReviewEvidence) -> Iterator[Finding]:
     limit = _DLM_LATENCY_MS if evidence.stack.uses_dlm else _LAN_LATENCY_MS
-    source = "Red Hat supports DLM up to" if evidence.stack.uses_dlm else "Proxmox VE recommends less than"
+    source = "Proxmox VE recommends less than" if evidence.ring.is_proxmox else "A local network needs less than"
+    if evidence.stack.uses_dlm:
+        source = "Red Hat supports DLM up to"
     has_stalled = _has_stalled(evidence)
     for link in evidence.ring.links:
         if link.latency is not None and link.latency / 1000 > limit:

@@ -46,7 +46,7 @@ def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     remedies = []
     if longest > share * max(wanted, timeout):
         remedies.append(_REMOVE_CAUSE)
-    if wanted > timeout:
+    if wanted > timeout and evidence.views:  # the proposal needs the settings of a member
         remedies.append(_raise_token(evidence, timeout, wanted, tolerated))
     yield Finding(
         Severity.WARNING,
