@@ -11,29 +11,26 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import select
 import sys
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from itertools import groupby, pairwise
+from collections.abc import Callable
 from pathlib import Path
 
 from corotui import practice
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.console_driver import PROMPT
 from tests.support.nodes.pacemaker import running_resources
-from tests.support.screen_emulator import Look, Screen
+from tests.support.screen_emulator import Screen
 from tests.support.screen_film import render_film
 from tests.support.terminal import Terminal
 
 FOLDER = Path(__file__).parent.parent / "screenshots"
 NAME = "db"
 SIZE = (80, 24)
-TIMEOUT = 900.0  # seconds to wait for a screen
+TIMEOUT = 120.0  # seconds to wait for a screen
 PAUSE = 0.6  # seconds without output after which the screen counts as stable
-SHOWN = {True: 3.0, False: 1.0}  # seconds per picture, by whether it waits for a key
+SHOWN = {"healthy": 2.5, "fault": 2.5, "cause": 6.0, "plan": 5.0, "fixed": 4.0}  # seconds per picture
 
 
 class Recorder:
@@ -56,58 +53,46 @@ class Recorder:
                 return
         raise SystemExit(f"timed out on\n{self.console.screen.text}")
 
+    def mark(self, label: str) -> None:
+        """Make the present screen a picture of the film."""
+        self.output.append((round(time.monotonic() - self.began, 3), "m", label))
+
     def press(self, key: str, condition: Callable[[str], bool]) -> None:
         """Press a key and wait until the screen meets a condition."""
         self.console.press(key)
         self.until(condition)
 
 
-def waits_for_a_key(text: str) -> bool:
-    """True if the console is waiting for the operator."""
-    return PROMPT in text or "↵" in text.splitlines()[-1]
-
-
 def break_and_fix(recorder: Recorder) -> None:
     """Inject a firewall fault, and take the next step on the overview until the cluster is healthy."""
-    recorder.until(lambda text: "2 services up" in text or "Nothing has failed" in text)
+    recorder.until(lambda text: "2 services up" in text)
+    recorder.mark("healthy")
     practice.inject("host-firewall", "node3", name=NAME)
-    recorder.until(lambda text: "was fenced" in text and "Press f" in " ".join(text.split()))
-    recorder.press("f", lambda text: PROMPT in text)
-    recorder.press("y", lambda text: "3 of 3 members" in text and "Next step" not in text and waits_for_a_key(text))
-
-
-@dataclass(frozen=True)
-class Picture:
-    """A screen that was stable for a moment."""
-
-    scene: tuple[str, ...]
-    """The header, the first problem and the footer, without times. Pictures with the same value belong to one scene."""
-    waits: bool
-    cells: list[list[Look]]
-
-
-def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
-    """Return the first and last picture of each scene."""
-    screen = Screen(*SIZE)
-    seen: list[Picture] = []
-    for (at, _, text), (after, _, _) in pairwise([*output, (output[-1][0] + 9, "o", "")]):
-        screen.feed(text.encode())
-        lines = screen.text.splitlines()
-        if after - at > PAUSE and "".join(lines[2:4]).strip():
-            scene = tuple(re.sub(r"[\d:]+ s|\d\d:[\d:]+", "", line) for line in (lines[0], lines[3], lines[-1]))
-            seen.append(Picture(scene, waits_for_a_key(screen.text), screen.cells))
-    kept: list[Picture] = []
-    for _, group in groupby(seen, key=lambda picture: picture.scene):
-        first, *rest = group
-        kept += [first, *rest[-1:]] if not first.waits else [(rest or [first])[-1]]
-    return kept
+    recorder.until(lambda text: "Nothing has failed" not in text and "node3" in text.splitlines()[3])
+    recorder.mark("fault")
+    recorder.until(lambda text: "firewall" in text.splitlines()[3] and "f fix" in text and "was fenced" in text)
+    while "f fix" in recorder.console.screen.text:
+        recorder.mark("cause")
+        recorder.press("f", lambda text: PROMPT in text)
+        recorder.mark("plan")
+        recorder.press("y", lambda text: "applying" in text or "waiting for the fix" in text)
+        recorder.until(lambda text: "f fix" in text or ("◐" not in text and "node3" not in text.splitlines()[0]))
+    recorder.mark("fixed")
 
 
 def film(cast: Path) -> str:
-    """Return the animated SVG of an asciicast."""
-    _, *output = [json.loads(line) for line in cast.read_text().splitlines()]
-    chosen = pictures(output)
-    return render_film([picture.cells for picture in chosen], [SHOWN[picture.waits] for picture in chosen[:-1]] + [5.0])
+    """Return the animated SVG of the marked screens of an asciicast."""
+    _, *events = [json.loads(line) for line in cast.read_text().splitlines()]
+    screen = Screen(*SIZE)
+    pictures = []
+    seconds = []
+    for _, kind, text in events:
+        if kind == "m":
+            pictures.append(screen.cells)
+            seconds.append(SHOWN[text])
+        else:
+            screen.feed(text.encode())
+    return render_film(pictures, seconds)
 
 
 def record(cast: Path) -> None:
@@ -116,6 +101,7 @@ def record(cast: Path) -> None:
     try:
         corotui("apply", cluster.directory, "--yes").check_returncode()
         running_resources(cluster, "node1", [node.name for node in cluster.nodes])
+        time.sleep(60)  # so that the timeline has a calm past
         console = Terminal(str(cluster.directory), size=SIZE)
         recorder = Recorder(console)
         break_and_fix(recorder)

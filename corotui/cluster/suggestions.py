@@ -22,7 +22,7 @@ _SUGGESTION = regex(
 )
 _SCREEN_COMMAND = regex(
     r"(?P<verb>\b[Rr]un )?(?<!`)`corotui (?P<name>doctor|why|review|status|fencing status)"
-    r"(?: --at [^`]*(?<=')| --fix [a-z-]+)?`(?! on )(?P<again> again)?"
+    r"(?: --at '[^`']*')?`(?! on )(?P<again> again)?"
 )
 _PAGE_COMMAND = regex(r"(?<!`)`corotui man ([a-z/-]+)`")
 _ACCEPTS_HOST = regex(r"`corotui (?:doctor|fencing status|report|review|status|watch|why)\b(?!.* --record)")

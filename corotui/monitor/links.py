@@ -12,7 +12,7 @@ from dataclasses import field, replace
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import MEMBER_MISSING, Evidence, Finding, Severity
+from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, LinkScope
@@ -132,8 +132,13 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
 
 def without_links_of_absent_nodes(findings: Sequence[Finding]) -> list[Finding]:
     """Return the findings without the failed links of a node that is not a member, which say nothing more."""
-    absent = {finding.node for finding in findings if finding.code == MEMBER_MISSING}
-    return [finding for finding in findings if finding.code != LINK_DOWN or finding.node not in absent]
+    absent = {finding.node for finding in findings if finding.code in (MEMBER_MISSING, NODE_UNREACHABLE)}
+    kept = []
+    for finding in findings:
+        is_to_absent_node = finding.code == LINK_DOWN and finding.severity is Severity.ERROR and finding.node in absent
+        if not is_to_absent_node:
+            kept.append(finding)
+    return kept
 
 
 def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:

@@ -31,7 +31,9 @@ async def measure(path: Path, nodes: int) -> dict[str, float]:
     state = replace(state, directory=str(path), ring=with_past(state.ring, NOW))
     async with console(state, (160, 48)) as ui:
         began = time.monotonic()
-        await ui.press("2", "c")
+        await ui.press("2")
+        while "c week" not in ui.text:
+            await ui.press("c")
         opened = time.monotonic()
         await ui.press("c")
         # `ui.until` never sleeps, so it would keep the interpreter's lock from the thread that reads the history.

@@ -114,6 +114,7 @@ def test_operators_own_command_is_shown_as_it_runs(line: str) -> None:
         ("Repair it, then run `corotui doctor` again.", "Repair it, then press r."),
         ("See `corotui man no-quorum`.", "See `:man no-quorum`."),
         ("Run `corotui doctor --prove`.", "Run `corotui doctor db --prove`."),
+        ("Run `corotui doctor --fix restarts`.", "Run `corotui doctor db --fix restarts`."),
         ("Run `corotui why --from FILE`.", "Run `corotui why --from FILE`."),
         ("Run `corotui review` on each node.", "Run `corotui review db` on each node."),
         ("Run `corotui status`.", "Run `corotui status db`."),

@@ -118,7 +118,9 @@ class OverviewPane(ClusterPane):
         first_service = render_first_service(state, context)
         if not causes and next_command(state):
             causes, first_service = first_service, []
-        problems = sections(render_problems(ring, overview, context, most, causes), first_service)
+        problems = sections(
+            render_problems(ring, overview, context, most, causes, is_busy=bool(state.busy)), first_service
+        )
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
@@ -144,11 +146,11 @@ class OverviewPane(ClusterPane):
         diagnosis = self.state.diagnosis
         if diagnosis is None or self.state.has_planned_symptoms:
             return []
+        is_busy = bool(self.state.busy)
         if self.state.current_diagnosis is None:
-            return render_earlier_diagnosis(diagnosis, ring, context, most)
-        return render_diagnosis(
-            diagnosis, context, most, offers_fix=self._step is not None and not self.console.readonly
-        )
+            return render_earlier_diagnosis(diagnosis, ring, context, most, is_busy=is_busy)
+        offers_fix = self._step is not None and not self.console.readonly
+        return render_diagnosis(diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy)
 
     @property
     def _step(self) -> Finding | None:

@@ -21,7 +21,7 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.links import without_links_of_absent_nodes
+from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
@@ -55,11 +55,17 @@ def stale_services_time(ring: Ring, now: float) -> float | None:
 
 
 def render_problems(
-    ring: Ring, overview: Overview, context: RenderContext, most: int, causes: Sequence[Row] = ()
+    ring: Ring,
+    overview: Overview,
+    context: RenderContext,
+    most: int,
+    causes: Sequence[Row] = (),
+    *,
+    is_busy: bool = False,
 ) -> list[Row]:
     """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known.
 
-    The rows of diagnosed `causes` take the place of the findings.
+    The rows of diagnosed `causes` take the place of the findings. No key is suggested while the console `is_busy`.
     """
     rows: list[Row] = []
     responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
@@ -76,7 +82,7 @@ def render_problems(
     if causes:
         rows += causes
     elif findings := _render_findings(ring, context, most):
-        rows += findings + ([] if failover else context.note(_ASK_DOCTOR, first="  "))
+        rows += findings + ([] if failover or is_busy else context.note(_ASK_DOCTOR, first="  "))
     if are_services_unread(ring) and ring.any_reachable:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if not rows and ring.stability is not None and ring.stability.is_unstable:
@@ -90,7 +96,9 @@ def render_problems(
 
 def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]:
     """Return the findings that say more than the line about a failover and the notes in the grid."""
-    shown_elsewhere = (*_IN_GRID, UNCLEAN) if describe_failover(ring, context.now) else _IN_GRID
+    shown_elsewhere: tuple[str, ...] = _IN_GRID
+    if describe_failover(ring, context.now):
+        shown_elsewhere += (UNCLEAN, LINK_DOWN)
     findings = [item for item in without_links_of_absent_nodes(ring.findings) if item.code not in shown_elsewhere]
     return _render_headlines(
         sorted((item for item in findings if item.severity in _STYLES), key=_urgency), context, most
@@ -111,7 +119,9 @@ def _render_headlines(findings: Sequence[Finding], context: RenderContext, most:
     return rows
 
 
-def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *, offers_fix: bool) -> list[Row]:
+def render_diagnosis(
+    diagnosis: Diagnosis, context: RenderContext, most: int, *, offers_fix: bool, is_busy: bool
+) -> list[Row]:
     """Return the first problem, its impact and the next step, then `most` lines about other problems."""
     if not diagnosis.problems:
         return []
@@ -126,6 +136,8 @@ def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *,
     keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."
     if guidance.finding is None:
         keys = "Run `corotui doctor` for the evidence."
+    if is_busy:
+        return rows + _render_headlines(others, context, most)  # the step may be running
     if guidance.title:
         rows += context.text(f"{guidance.title}. {keys}", first=StyledLine(("  Next step: ", "accent")), indent=2)
     elif diagnosis.is_complete:
@@ -133,7 +145,9 @@ def render_diagnosis(diagnosis: Diagnosis, context: RenderContext, most: int, *,
     return rows + _render_headlines(others, context, most)
 
 
-def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderContext, most: int) -> list[Row]:
+def render_earlier_diagnosis(
+    diagnosis: Diagnosis, ring: Ring, context: RenderContext, most: int, *, is_busy: bool
+) -> list[Row]:
     """Return the causes of a diagnosis whose symptoms have changed, with their time, beside the present findings."""
     causes = diagnosis.lasting_causes(ring)[:most]
     rows = [
@@ -146,7 +160,7 @@ def render_earlier_diagnosis(diagnosis: Diagnosis, ring: Ring, context: RenderCo
         rows = [*findings, *rows]
     else:
         rows = [*rows, *findings]
-    return rows + context.note(_ASK_DOCTOR, first="  ")
+    return rows if is_busy else rows + context.note(_ASK_DOCTOR, first="  ")
 
 
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:
