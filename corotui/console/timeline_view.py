@@ -47,10 +47,11 @@ _FAILED_ACTION = 30.0  # seconds before a failed action that are examined
 _NOTHING = RingPast()
 
 
-def _links_down(ring: Ring) -> list[int]:
-    """Return the links that are down between members. The finding is an error if a node is missing."""
+def _links_never_up(ring: Ring) -> list[int]:
+    """Return the links that are down between members, and have never failed. A failure is logged within seconds."""
+    failed = {link.link for link in ring.links if link.down_count}
     findings = [item for item in ring.findings if item.code == LINK_DOWN and item.severity is Severity.WARNING]
-    return [link for finding in findings for link in finding.links]
+    return [link for finding in findings for link in finding.links if link not in failed]
 
 
 class TimelineView:
@@ -130,7 +131,7 @@ class TimelineView:
         timeline = self._built[1]
         if not is_old and not self._console.state.has_planned_symptoms:
             missing = {finding.node for finding in ring.findings if finding.code == MEMBER_MISSING}
-            timeline = with_present_faults(timeline, missing, _links_down(ring))
+            timeline = with_present_faults(timeline, missing, _links_never_up(ring))
         below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
         rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))
