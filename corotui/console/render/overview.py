@@ -131,7 +131,9 @@ def render_diagnosis(
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in guidance.impact:
         rows += context.text(effect.what, first="  ")[:_MAX_CAUSE_LINES]  # the next step is about this effect
-    if guidance.impact:
+    if guidance.impact and others:  # it may follow from another problem than the first
+        rows = context.text(guidance.impact, style="strong") + rows
+    elif guidance.impact:
         rows += context.text(guidance.impact, first="  ")
     keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."
     if guidance.finding is None:

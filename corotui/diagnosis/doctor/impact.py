@@ -36,7 +36,7 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
     if has_pacemaker:
         return _UNKNOWN
     if not ring.quorate:
-        return "The cluster has no quorum, so the software that depends on it cannot work."
+        return "Without quorum, the clients of any software that uses corosync are affected."
     if ring.is_proxmox:
         return "The cluster still has quorum."
     return "No client should be affected: the cluster has quorum, and no services."
