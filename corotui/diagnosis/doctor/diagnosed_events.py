@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.subject import Part, subjects_on
+from corotui.cluster.finding import Finding
+from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assessment import explains
-from corotui.diagnosis.doctor.parts import part_of
+from corotui.diagnosis.doctor.parts import part_of, recorded_finding
 from corotui.monitor.event_kinds import EventKind
 
 if TYPE_CHECKING:
@@ -49,7 +49,5 @@ def _is_corrected(event: RingEvent, later: Iterable[RingEvent]) -> bool:
 
 
 def _as_finding(event: RingEvent) -> Finding:
-    code = event.fields.code or ""
     links = () if event.fields.link is None else (event.fields.link,)
-    about = subjects_on(diagnosed_nodes(event) or ("",), part_of(code))
-    return Finding(Severity.ERROR, code, "", about=about, links=links)
+    return recorded_finding(event.fields.code or "", diagnosed_nodes(event), links)

@@ -18,7 +18,7 @@ from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.diagnosed_events import diagnosed_nodes, final_diagnoses
-from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.doctor.parts import affected_nodes, part_of, recorded_finding
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
     Incident,
@@ -161,7 +161,7 @@ def _explains(cause: KeptCause, subjects: tuple[Subject, ...]) -> bool:
     part = part_of(cause.code)
     if part in _ONLY_SYMPTOMS:
         return False
-    finding = Finding(Severity.ERROR, cause.code, cause.title, about=subjects_on(cause.nodes or ("",), part))
+    finding = recorded_finding(cause.code, cause.nodes)
     is_same_part = part is subjects[0].part and not set(finding.about).isdisjoint(subjects)
     return is_same_part or explains(finding, Finding(Severity.ERROR, "", "", about=subjects))
 

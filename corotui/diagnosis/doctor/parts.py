@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from corotui.cluster.finding import Finding
-from corotui.cluster.subject import Part
+from collections.abc import Sequence
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Part, subjects_on
 
 _CODES = {
     Part.NODE: "proxmox-node-removed not-a-member not-installed start-blocked",
@@ -74,6 +76,11 @@ _PARTS = {code: part for part, codes in _CODES.items() for code in codes.split()
 def part_of(code: str) -> Part:
     """Return the part that a finding with this code is about."""
     return _PARTS.get(code, Part.OTHER)
+
+
+def recorded_finding(code: str, nodes: Sequence[str] = (), links: tuple[int, ...] = ()) -> Finding:
+    """Return an error of which only the code and the nodes were recorded, so that the assessment can compare it."""
+    return Finding(Severity.ERROR, code, "", about=subjects_on(nodes or ("",), part_of(code)), links=links)
 
 
 def affected_nodes(finding: Finding) -> set[str]:

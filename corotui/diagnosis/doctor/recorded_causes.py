@@ -9,7 +9,7 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.diagnosed_events import final_diagnoses
 from corotui.diagnosis.doctor.guidance import explains_more
-from corotui.diagnosis.doctor.parts import part_of
+from corotui.diagnosis.doctor.parts import part_of, recorded_finding
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import Interval, IntervalKind
 
@@ -37,8 +37,7 @@ def recorded_causes(events: Iterable[RingEvent], ring: Ring) -> list[RingEvent]:
 
 def _breaks_ring(code: str) -> bool:
     """`status` sees for itself whether a machine answers."""
-    cause = Finding(Severity.ERROR, code, "")
-    return part_of(code) is not Part.MACHINE and explains(cause, _NO_QUORUM)
+    return part_of(code) is not Part.MACHINE and explains(recorded_finding(code), _NO_QUORUM)
 
 
 def _shows_recovery(interval: Interval, diagnosed: RingEvent) -> bool:
