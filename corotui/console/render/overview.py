@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from corotui.cluster.finding import Finding, Severity, worst_severity
+from corotui.cluster.finding import MEMBER_MISSING, Finding, Severity, worst_severity
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import (
@@ -98,7 +98,7 @@ def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]
     """Return the findings that say more than the line about a failover and the notes in the grid."""
     shown_elsewhere: tuple[str, ...] = _IN_GRID
     if describe_failover(ring, context.now):
-        shown_elsewhere += (UNCLEAN, LINK_DOWN)
+        shown_elsewhere += (UNCLEAN, LINK_DOWN, MEMBER_MISSING)
     findings = [item for item in without_links_of_absent_nodes(ring.findings) if item.code not in shown_elsewhere]
     return _render_headlines(
         sorted((item for item in findings if item.severity in _STYLES), key=_urgency), context, most
