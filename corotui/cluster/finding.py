@@ -338,11 +338,12 @@ class Finding:
 
 
 def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tuple[Finding, ...]:
-    """Return a diagnosis in which each effect is a line under its cause, unless it has a step or is `kept`."""
+    """Return a diagnosis in which each effect is a line under its cause, unless it is `kept` or has another step."""
     effects: dict[FindingKey, list[str]] = {}
     listed = []
+    known_steps = set(kept.remedies if kept else ())
     for finding in findings:
-        has_step = finding.severity is Severity.ERROR and bool(finding.remedies)
+        has_step = finding.severity is Severity.ERROR and not known_steps.issuperset(finding.remedies)
         if finding.cause is None or has_step or finding == kept:
             listed.append(finding)
         else:
