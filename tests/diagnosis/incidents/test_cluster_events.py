@@ -101,5 +101,5 @@ def test_outage_that_monitoring_has_missed_is_stored_and_drawn(tmp_path: Path) -
             history.revise(START, logged_events(log_set(RESTART), START).merged)
         past = history.past(START, START + 200, 10)
     assert past.outages == (ResourceOutage("web", START + 100, START + 104),)
-    (lane,) = make_timeline(past, (), (), Axis(START, 50, 4), START + 200).lanes
+    _quorum, lane = make_timeline(past, (), (), Axis(START, 50, 4), START + 200).lanes
     assert lane.marks == (Mark.UNOBSERVED, Mark.UNOBSERVED, Mark.DOWN, Mark.UNOBSERVED)
