@@ -17,7 +17,7 @@ from corotui.console.render.ring import render_membership, render_quorum_service
 from corotui.monitor.health import cluster_health
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
-from corotui.monitor.overview.model import make_overview
+from corotui.monitor.overview.model import Overview, make_overview
 from corotui.monitor.overview.text import describe_health, describe_votes
 from corotui.stack.pacemaker.releases import describe_untested
 
@@ -32,22 +32,23 @@ def ring_exit_code(ring: Ring) -> int:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Sequence[RingEvent] = ()) -> None:
     """Print a summary line and the diagnosed causes, then the overview. Without services, or with -v, the links too."""
     context = out.context(now)
+    overview = make_overview(ring)
     stability = lines_of(plain_text(render_stability(ring, context)))
-    summary = textwrap.wrap(f"{cluster}: {_headline(ring)}", context.width, break_on_hyphens=False)
+    summary = textwrap.wrap(f"{cluster}: {_headline(ring, overview)}", context.width, break_on_hyphens=False)
     for event in causes:
         summary += textwrap.wrap(_describe_cause(event), context.width, break_on_hyphens=False)
     summary += [*textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring), *stability]
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
-    overview = _overview_lines(ring, context, out.verbose)
-    render_rest = render_quorum_services if overview and not out.verbose else render_membership
+    tables = _overview_lines(ring, overview, context, out.verbose)
+    render_rest = render_quorum_services if tables and not out.verbose else render_membership
     rows = render_rest(ring, context)
-    out.lines(summary, overview, lines_of(plain_text(rows).rstrip()))
+    out.lines(summary, tables, lines_of(plain_text(rows).rstrip()))
 
 
-def _headline(ring: Ring) -> str:
+def _headline(ring: Ring, overview: Overview) -> str:
     """The lines about the last hour follow, so an instability is repeated only if it is the only trouble."""
-    if len(make_overview(ring).troubles) > 1:
+    if len(overview.troubles) > 1:
         ring = replace(ring, stability=None)
     return ring_summary(ring)
 
@@ -57,9 +58,8 @@ def _describe_cause(event: RingEvent) -> str:
     return f"{cause}, as diagnosed at {format_clock(event.at)}: {event.fields.title}."
 
 
-def _overview_lines(ring: Ring, context: RenderContext, lists_devices: bool) -> list[str]:
+def _overview_lines(ring: Ring, overview: Overview, context: RenderContext, lists_devices: bool) -> list[str]:
     """Return the nodes and the grid with all resources, or no lines if the cluster has no services."""
-    overview = make_overview(ring)
     if not overview.rows:
         return []
     nodes = render_nodes(ring, overview.nodes, context, is_open=True)

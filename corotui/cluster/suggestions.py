@@ -21,7 +21,7 @@ _SUGGESTION = regex(
     r"|why|(?:fencing|key|link|maintenance|member|qdevice) [a-z]+))((?: [^`]*)?`)"
 )
 _SCREEN_COMMAND = regex(
-    r"(?P<verb>\b[Rr]un )?(?<!`)`corotui (?P<name>doctor|why|review|status|fencing status)"
+    r"(?P<run>\b[Rr]un )?(?<!`)`corotui (?P<name>doctor|why|review|status|fencing status)"
     r"(?: --at '[^`']*')?`(?! on )(?P<again> again)?"
 )
 _PAGE_COMMAND = regex(r"(?<!`)`corotui man ([a-z/-]+)`")
@@ -76,12 +76,12 @@ class Target:
         if screen is None:
             return suggestion[0]
         again = suggestion["again"] or ""
-        if suggestion["verb"] is None:
+        if suggestion["run"] is None:
             return f"{screen.title} (key {screen.key}){again}"
-        verb = "Press" if suggestion["verb"] == "Run " else "press"
+        press = "Press" if suggestion["run"] == "Run " else "press"
         if screen.refresh_key:
-            return f"{verb} {screen.refresh_key}"
-        return f"{verb} {screen.key} ({screen.title}){again}"
+            return f"{press} {screen.refresh_key}"
+        return f"{press} {screen.key} ({screen.title}){again}"
 
     def _complete_command(self, suggestion: re.Match[str]) -> str:
         if suggestion[1] is None or _NAMES_ITS_INPUT.search(suggestion[0]):

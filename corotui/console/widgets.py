@@ -121,9 +121,8 @@ class MessageBar(ConsolePart, Widget):
 
     def _lines(self, width: int) -> list[StyledLine]:
         prefix = StyledLine(" ") if self.message else StyledLine(" ", mark("needs"))
-        return prefix.wrap(self.style_context.render_context(width).target.complete(self.text), max(8, width - 1))[
-            :_MAX_LINES
-        ]
+        text = self.style_context.render_context(width).target.complete(self.text)
+        return prefix.wrap(text, max(8, width - 1))[:_MAX_LINES]
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
         return len(self._lines(width)) if self.text else 0

@@ -169,7 +169,8 @@ async def network(args: argparse.Namespace, out: Output) -> int:
     page = render_network(replace(state, findings_by_step={}), out.context())
     out.lines([row.line.plain.rstrip() for row in page])
     listed = [finding for finding in findings if finding.severity is not Severity.OK and not finding.cause]
-    brief = [_without_commands(finding, is_applied=finding in fixable_errors(state)) for finding in listed]
+    applied = fixable_errors(state)
+    brief = [_without_commands(finding, is_applied=finding in applied) for finding in listed]
     out.findings(listed if out.verbose else brief, title="")
     return _conclude(findings, failed, out)
 
