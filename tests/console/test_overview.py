@@ -21,7 +21,7 @@ from corotui.diagnosis.doctor.case import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
 from corotui.monitor.health import Health, HealthKind, HealthProblem
-from corotui.monitor.overview.grid import GridCell
+from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.symptoms import symptoms_of
 from corotui.stack.pacemaker.cib import FenceDevice
@@ -192,8 +192,10 @@ async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
     assert any("promoting" in row for row in rows)
 
 
-def test_fail_count_above_infinity_is_infinite() -> None:
-    assert render_cell(GridCell(fail_count=1_000_001)).plain.endswith("INF×")
+def test_infinite_fail_count_is_shown_as_a_failure_without_a_number() -> None:
+    assert render_cell(GridCell(fail_count=3)).plain.endswith("failed 3×")
+    assert render_cell(GridCell(fail_count=1_000_001)).plain.endswith("failed")
+    assert render_cell(GridCell(InstanceState.STARTED, fail_count=1_000_000)).plain.endswith("failed")
 
 
 async def test_digits_open_the_tabs_in_their_order() -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.health import ring_document
 from corotui.monitor.model import NodeView, Ring
@@ -248,3 +248,13 @@ def test_member_without_pacemaker_is_a_fault_only_if_it_is_installed_there(is_in
     ring = ring_of(*NAMES)
     views = tuple(replace(view, has_pacemaker=is_installed or view.name != offline) for view in ring.nodes)
     assert ring_document(with_pacemaker(replace(ring, nodes=views), state))["healthy"] != is_installed
+
+
+@pytest.mark.parametrize("answers_ssh", [True, False])
+def test_fencing_is_confirmed_only_for_a_node_that_does_not_answer(answers_ssh: bool) -> None:
+    ring = ring_of("node1", "node3")
+    node2 = NodeView("node2", answers_ssh, NOW, node_id=2, has_pacemaker=True)
+    ring = replace(ring, nodes=(ring.nodes[0], node2, ring.nodes[2]))
+    (finding,) = with_pacemaker(ring, recorded_state("fencing-fails-3.0")).findings
+    changes = [remedy.pacemaker_change for remedy in finding.remedies]
+    assert (finding.code, changes) == ("node-unclean", [] if answers_ssh else [PacemakerChange.CONFIRM_DEAD])

@@ -241,3 +241,12 @@ def test_dependent_is_disabled_while_pacemaker_is_still_stopping_its_dependency(
     resources = (replace(db, nodes=("node1",), managed=managed), replace(web, disabled_by=""))
     stopping = with_dependencies(replace(state, resources=resources), parse_cib(CIBS["dependency-disabled"]).config)
     assert stopping.service_of(web).state is expected
+
+
+@pytest.mark.parametrize(("exit_code", "is_quoted"), [(102, True), (124, False), (0, False), (None, False)])
+def test_error_of_a_failed_status_query_is_the_evidence(exit_code: int | None, is_quoted: bool) -> None:
+    error = "crm_mon: Connection to cluster failed: Connection refused"
+    sections = {"tools": OutputSection("crm_mon\nrunning", 0), "error": OutputSection(error, exit_code)}
+    (finding,) = findings(replace(parse_pacemaker(sections, NOW), asked="node1"))
+    assert finding.code == "pacemaker-unknown"
+    assert [item.text for item in finding.evidence] == ([error] if is_quoted else [])

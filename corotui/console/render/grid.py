@@ -124,8 +124,10 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
     elif cell.replica is not None and cell.replica.state.is_fault:
         score = EMPTY_LINE
     failures = EMPTY_LINE
-    if cell.fail_count:
-        failures = StyledLine((f" {_short_score(cell.fail_count)}×", "needs" if cell.is_active else "broken"))
+    if 0 < cell.fail_count < INFINITY:
+        failures = StyledLine((f" {cell.fail_count}×", "needs" if cell.is_active else "broken"))
+    elif cell.fail_count and cell.is_active:  # one failed start or stop sets the count to INFINITY
+        failures = StyledLine((", has failed", "needs"))
     forms = (StyledLine(line, score, failures), StyledLine(line, failures))
     return next((form for form in forms if form.width <= width), line.truncate(width))
 

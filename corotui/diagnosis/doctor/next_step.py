@@ -218,7 +218,8 @@ def _progress(
 ) -> str:
     """Return what the cluster is doing by itself. Advice for the state in between would be outdated when it is read."""
     codes = {finding.code for finding in findings}
-    if SETTLING in codes:
+    is_leaving = any(name in context.ring.members and context.is_cut_off(name) for name in context.ring.unreachable)
+    if SETTLING in codes or is_leaving:
         return "the new membership"
     if changing := [node.name for node in context.nodes if node.is_changing and not node.awaited_units]:
         return f"the start or stop of corosync on {format_list(changing, most=4)}"

@@ -101,12 +101,14 @@ def _unknown(state: Pacemaker) -> Finding:
         remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
         return Finding(Severity.WARNING, "pacemaker-unknown", what, node=state.asked, remedies=(remedy,))
     if state.query_problem is QueryProblem.NO_RESPONSE:
+        fault = "crm_mon fails" if state.query_error else "Pacemaker is not responding"
         return Finding(
             Severity.WARNING,
             "pacemaker-unknown",
-            f"Pacemaker is not responding on {state.asked}, so the resource states are unknown.",
+            f"{fault} on {state.asked}, so the resource states are unknown.",
             node=state.asked,
-            why="Pacemaker's tools failed or timed out. Pacemaker may be starting, stopping or overloaded.",
+            why="Pacemaker may be starting, stopping or overloaded. No other node has reported the states either.",
+            evidence=(Evidence(state.query_error, state.asked, "crm_mon"),) if state.query_error else (),
             remedies=(
                 Remedy(
                     "check Pacemaker",
@@ -230,7 +232,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
             why = "It did not stop cleanly there. Fencing is disabled, so only its start ends the state UNCLEAN."
             yield _stopped(Severity.ERROR, [view.name], why)
         elif node.unclean:
-            yield _unclean(state, node, is_member=is_member)
+            yield _unclean(state, node, is_member=is_member, answers_ssh=view is not None and view.reachable)
         elif view is None and node.state == "offline":
             yield remembered_node(node.name, state.asked)
         elif view is not None and is_member and node.state == "offline":
@@ -291,7 +293,7 @@ def _confirmation(state: Pacemaker, node: PacemakerNode) -> Remedy:
     return Remedy(f"confirm that {node.name} is powered off", risk=Risk.RING, manual=manual, pacemaker_change=change)
 
 
-def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Finding:
+def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_ssh: bool) -> Finding:
     held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
     attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
     is_disabled = not state.fences and state.watchdog_fencing is not None  # a pasted status does not show the option
@@ -317,6 +319,9 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool) -> Findi
         remedies = ()
     else:
         why = "No fence device is configured."
+    if answers_ssh and remedies:
+        why += f" {node.name} answers over SSH, so do not confirm that it is powered off."
+        remedies = ()
     if held:
         why = f"Recovery of {format_list(held, most=3)} is waiting for fencing. {why}"
     connection_failures = failures_of(state, node.name) if node.is_remote else []

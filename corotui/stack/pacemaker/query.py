@@ -11,6 +11,7 @@ from dataclasses import replace
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
+from corotui.error_lines import error_summary
 from corotui.errors import WorkError
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
@@ -49,11 +50,18 @@ earlier() {
     stat -c '%n:%Y' "$@"
     grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
 }
-read_status() { status=$(pacemaker_status) && printf '%s\n' "$status"; }
+read_status() {
+    status=$(pacemaker_status) && printf '%s\n' "$status" && return
+    failure=$?
+    return "$failure"
+}
+status_error() { limit 2 crm_mon -1 2>&1 >/dev/null; }
+failure=
 pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools
 if [ -n "$pacemaker_pids" ]; then
     section status read_status
+    case $failure in "" | 124) ;; *) section error status_error ;; esac
     case $status in *"<current_dc present=\"true"*) section cib limit 15 cibadmin -Q ;; esac
     case $status in *standby=\"true\"* | *maintenance*=\"true\"*) section earlier earlier ;; esac
 fi
@@ -135,7 +143,8 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibC
     if status is None:
         problem = _query_problem(tools, sections.get("status", MISSING_SECTION))
         if problem is not None:
-            return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, tool=tool, query_problem=problem)
+            error = _error_of(sections.get("error", MISSING_SECTION)) if problem is QueryProblem.NO_RESPONSE else ""
+            return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, tool=tool, query_problem=problem, query_error=error)
         standing = PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED
         return Pacemaker(standing, taken_at=now, tool=tool)
     cib_problem = None
@@ -154,6 +163,12 @@ def _query_problem(tools: Collection[str], output: OutputSection) -> QueryProble
     if "unprivileged" in tools and "resources" not in tools:
         return QueryProblem.CONFIGURATION_UNREADABLE
     return None
+
+
+def _error_of(output: OutputSection) -> str:
+    if not output.is_complete or output.exit_code == 0:
+        return ""
+    return one_line(error_summary(output.text))
 
 
 def _origins(text: str) -> Iterator[tuple[str, Origin]]:

@@ -189,6 +189,8 @@ class Pacemaker:
     """Whether Pacemaker relies on a lost node's watchdog to reset it (SBD). None if the CIB was not read."""
     query_problem: QueryProblem | None = None
     """Why the state is unknown."""
+    query_error: str = field(default="", kw_only=True)
+    """What `crm_mon` printed when it failed. Empty after a timeout."""
     cib_problem: QueryProblem | None = None
     """Why the CIB could not be read although the status could. Dependencies and probes are then unknown."""
     dc: str = ""
@@ -367,6 +369,8 @@ class Pacemaker:
                 return "stopped"
             case PacemakerStatus.STARTING:
                 return "no DC elected yet, resource states unknown"
+            case PacemakerStatus.UNKNOWN if self.query_error:
+                return "resource states unknown (crm_mon fails)"
             case PacemakerStatus.UNKNOWN if self.query_problem is QueryProblem.NO_RESPONSE:
                 return "not responding, resource states unknown"
             case PacemakerStatus.UNKNOWN if self.query_problem is QueryProblem.TOO_LARGE:

@@ -531,3 +531,12 @@ async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_h
     silent = tuple(replace(view, reachable=view.name != primary) for view in ring.nodes)
     assert "still running" in impact(ring)
     assert "still running" not in impact(replace(ring, nodes=silent))
+
+
+async def test_member_whose_links_and_ssh_have_just_failed_is_awaited(scene: Scene) -> None:
+    scene.lose("node2")
+    assert (await scene.guidance()).finding.code == "node-unreachable"
+    for name in ("node1", "node3"):
+        scene.nodes[name].disconnect("2")
+    step = await scene.guidance()
+    assert (step.finding, step.awaited) == (None, "the new membership")
