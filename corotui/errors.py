@@ -25,6 +25,7 @@ from collections.abc import Iterable, Iterator
 from typing import ClassVar, Self, TypeVar
 
 from corotui.error_lines import error_summary
+from corotui.strings import with_period
 
 NOTHING_CHANGED = "Nothing was changed."
 UNRESPONSIVE_ADVICE = (
@@ -55,7 +56,7 @@ class CorotuiError(Exception):
 
     def __str__(self) -> str:
         where = f"{self.node}: " if self.node else ""
-        return " ".join(_sentence(part) for part in (where + self.what, self.changed, self.next_step) if part)
+        return " ".join(with_period(part) for part in (where + self.what, self.changed, self.next_step) if part)
 
     def for_node(self, node: str) -> Self:
         """Return a copy of this error for another node that is affected by the same cause."""
@@ -282,8 +283,3 @@ def raise_all(errors: Iterable[CorotuiError]) -> None:
         raise raised[0]
     if raised:
         raise ExceptionGroup("several nodes failed", raised)
-
-
-def _sentence(text: str) -> str:
-    """Append a period unless the text already ends with punctuation."""
-    return text if text.endswith((".", "?", "!", ":", "…")) else f"{text}."

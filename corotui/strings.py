@@ -20,3 +20,8 @@ def common_prefix(texts: Sequence[_Text]) -> _Text:
         if character != last[index]:
             return first[:index]
     return first
+
+
+def with_period(text: str) -> str:
+    """Append a period unless the text is empty or already ends with punctuation."""
+    return text if not text or text.endswith((".", "?", "!", ":", "…")) else f"{text}."

@@ -31,7 +31,7 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.monitor.health import Health, HealthState, describe_problems
-from corotui.monitor.pacemaker.codes import DISABLED
+from corotui.monitor.pacemaker.codes import DISABLED, PACEMAKER_UNKNOWN
 from corotui.monitor.unfinished import CHANGE_INTERRUPTED
 
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
@@ -66,7 +66,7 @@ def print_diagnosis(
         urgent.insert(0, shown[0])
     less_urgent = [finding for finding in shown if finding not in urgent]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
-    is_complete = not any(finding.code == "pacemaker-unknown" for finding in findings)
+    is_complete = not any(finding.code == PACEMAKER_UNKNOWN for finding in findings)
     is_healthy = shows_state and is_complete and not errors and (health is None or health.is_working)
     lead = {"outage": guidance.outage, "next_step": guidance}
     out.document(

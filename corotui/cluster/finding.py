@@ -10,6 +10,7 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.subject import Role, Subject
 from corotui.conf.severity import Severity as Severity
+from corotui.strings import with_period
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +233,7 @@ class Remedy:
     @property
     def full_consequence(self) -> str:
         """The consequence, and how to revert the remedy."""
-        return f"{self.consequence} {self.undo}".strip()
+        return f"{with_period(self.consequence)} {self.undo}".strip() if self.undo else self.consequence
 
     def to_json(self) -> dict[str, object]:
         """Return the remedy as a JSON object. Its `commands` are complete, because programs may run them."""

@@ -21,6 +21,7 @@ from corotui.engine.approve.plan_text import command_lines, describe_plan
 from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
+from corotui.strings import with_period
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 if TYPE_CHECKING:  # the console opens sooner without the planners
@@ -323,7 +324,7 @@ async def fix(
         lines = [finding.what for finding in chosen]
         if len(titles) > 1:
             lines += [f"{remedy_title(remedy)}." for remedy in remedies]
-        lines += [remedy.consequence for remedy in remedies if remedy.consequence]
+        lines += [with_period(remedy.consequence) for remedy in remedies if remedy.consequence]
         for part in plan.parts:
             lines += part.summary
         warnings = [*plan.warnings, *(warning for part in plan.parts for warning in part.warnings)]

@@ -436,6 +436,7 @@ def _daemon_problems(ring: Ring, state: Pacemaker) -> Iterator[HealthProblem]:
 
 def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
     failed = {failure.resource for failure in state.failures}
+    holds = state.holds_on_online_nodes
     for service in state.services:
         name = service.name
         if service.lacks_primary:
@@ -455,6 +456,10 @@ def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
         for node, replica in resource.replicas.items():
             if replica.is_unanswered:
                 yield HealthProblem(HealthKind.REPLICATION_UNKNOWN, name, node, replica.describe(f"{name} on {node}"))
+        for ban in holds:
+            if ban.resource in (name, *resource.parents):
+                text = f"{name} is kept off {ban.node} for a repair"
+                yield HealthProblem(HealthKind.INSTANCE_MISSING, name, ban.node, text)
         if resource.blocks_writes:
             yield HealthProblem(HealthKind.WRITES_BLOCKED, name, text=f"writes to {name} hang")
         if name in failed:

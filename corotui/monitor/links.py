@@ -16,7 +16,7 @@ from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, 
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
 from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, LinkScope
-from corotui.monitor.model import LinkEnds, NodeView, RingEvent, responding_views
+from corotui.monitor.model import LinkEnds, NodeView, Ring, RingEvent, responding_views
 
 LINK_DOWN = "link-down"
 """Finding code for links that are down."""
@@ -128,6 +128,22 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
             links=(outage.link,),
         )
+
+
+def silent_members(ring: Ring) -> list[str]:
+    """Return the members to which all knet links are down. corosync has not given them up yet."""
+    views = responding_views(ring.nodes)
+    silent = []
+    for name in ring.members:
+        links = [link for view in views if name in view.members for link in view.links if link.peer == name]
+        if links and not any(link.connected for link in links):
+            silent.append(name)
+    return silent if len(silent) < len(ring.members) else []
+
+
+def is_losing_a_member(ring: Ring) -> bool:
+    """True if a member answers neither over its links nor over SSH. Advice about it would be outdated in seconds."""
+    return not set(silent_members(ring)).isdisjoint(ring.unreachable)
 
 
 def without_links_of_absent_nodes(findings: Sequence[Finding]) -> list[Finding]:

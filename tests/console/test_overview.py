@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.cluster.finding import Remedy
 from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.console.app import load_workflow
@@ -23,11 +24,12 @@ from corotui.directory.directory import Directory
 from corotui.monitor.health import Health, HealthKind, HealthProblem
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
+from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.symptoms import symptoms_of
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection
-from corotui.stack.pacemaker.status import Failure, PacemakerStatus
+from corotui.stack.pacemaker.status import Failure, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.workflow.fencing_stage import FencingStage
 from corotui.workflow.state import Step
 from tests.support import console_states, fencing_states, overviews
@@ -265,6 +267,46 @@ async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_th
         await ui.press("f", "y")
         await ui.until(lambda: "verify_fix" in ui.called)
         assert ui.called.index("diagnose") < ui.called.index("fix")
+
+
+async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
+    ring = overviews.database().ring
+    views = []
+    for view in ring.nodes:
+        links = tuple(replace(link, connected=link.peer != "node2") for link in view.links)
+        views.append(replace(view, links=links, reachable=view.name != "node2"))
+    state = diagnosed(replace(overviews.database(), ring=replace(ring, nodes=tuple(views))))
+    async with console(state) as ui:
+        assert "All links to node2 are down" in ui.text
+        assert state.diagnosis.guidance.title not in " ".join(ui.text.split())
+
+
+async def test_wait_for_quorum_is_shown_once() -> None:
+    state = overviews.fencing()
+    state = replace(state, ring=replace(state.ring, pacemaker=replace(state.ring.pacemaker, quorate=False)))
+    async with console(state) as ui:
+        assert ui.text.count("waiting for quorum") == 1
+        guidance = replace(diagnosed(state).diagnosis.guidance, outage="Pacemaker is waiting for quorum.")
+        await ui.become(diagnosed(state, guidance=guidance))
+        assert " ".join(ui.text.split()).count("waiting for quorum") == 1
+
+
+async def test_failed_query_of_pacemaker_is_shown_once() -> None:
+    state = console_states.ring()
+    unknown = Pacemaker(PacemakerStatus.UNKNOWN, "node1", NOW, query_problem=QueryProblem.NO_RESPONSE)
+    async with console(replace(state, ring=with_pacemaker(state.ring, unknown))) as ui:
+        assert ui.text.count("resource states") == 1
+
+
+async def test_doctor_offers_a_retry_after_a_manual_step() -> None:
+    retry = console_states.FIREWALL.remedies[0]
+    finding = replace(console_states.FIREWALL, remedies=(Remedy("find the cause", manual="Read the log."), retry))
+    state = diagnosed(console_states.ring(healthy=False), finding)
+    async with console(state) as ui:
+        ui.workflow.guidance = state.diagnosis.guidance
+        await ui.press("3")
+        await ui.become(replace(state, doctor=state.diagnosis.problems))
+        assert "press Enter to try again" in " ".join(ui.text.split())
 
 
 async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too() -> None:

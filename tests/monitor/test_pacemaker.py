@@ -10,13 +10,15 @@ import pytest
 
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.monitor.event_kinds import EventKind
-from corotui.monitor.health import ring_document
+from corotui.monitor.health import HealthKind, HealthProblem, ring_document
 from corotui.monitor.model import NodeView, Ring
+from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker.findings import with_pacemaker
 from corotui.monitor.resource_events import ResourceTracker
+from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.query import parse_pacemaker
-from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerStatus
 from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support.changing_rings import GONE, between, healthy_ring, without_node3
 
@@ -258,3 +260,16 @@ def test_fencing_is_confirmed_only_for_a_node_that_does_not_answer(answers_ssh: 
     (finding,) = with_pacemaker(ring, recorded_state("fencing-fails-3.0")).findings
     changes = [remedy.pacemaker_change for remedy in finding.remedies]
     assert (finding.code, changes) == ("node-unclean", [] if answers_ssh else [PacemakerChange.CONFIRM_DEAD])
+
+
+@pytest.mark.parametrize(
+    ("constraint", "node", "is_reported"),
+    [("corotui-hold-db-node1", "node1", True), ("corotui-hold-db-node2", "node2", False), ("own", "node1", False)],
+)
+def test_hold_on_a_returned_node_starts_a_diagnosis(constraint: str, node: str, is_reported: bool) -> None:
+    state = replace(recorded_state("stopped-on-one-3.0"), ban_constraints=(Ban(constraint, "db", node, -1_000_000),))
+    assert state.online_names == {"node1", "node3"}
+    ring = with_pacemaker(ring_of(*NAMES), state)
+    assert ("repair-hold" in [finding.code for finding in ring.findings]) is is_reported
+    assert (HealthProblem(HealthKind.INSTANCE_MISSING, "db", node) in symptoms_of(ring)) is is_reported
+    assert (HealthKind.INSTANCE_MISSING in [trouble.kind for trouble in make_overview(ring).troubles]) is is_reported

@@ -117,6 +117,12 @@ def test_quorum_is_down_only_while_no_node_has_it() -> None:
     assert lanes(RingPast(lost, OBSERVED, intervals=(alone, *others)))["quorum"] == "-----ooooo"
 
 
+@pytest.mark.parametrize(("logs", "mark"), [(NAMES[:1], "!"), (NAMES[:2], "o"), (NAMES, "o")])
+def test_loss_of_quorum_is_down_unless_most_logs_are_missing(logs: tuple[str, ...], mark: str) -> None:
+    lost = Disturbance(DisturbanceKind.QUORUM_LOST, 310, 20, logs)
+    assert lanes(RingPast((lost,), OBSERVED))["quorum"][5] == mark
+
+
 def test_restarted_node_that_cannot_join_is_not_planned() -> None:
     stop = (Disturbance(DisturbanceKind.ABSENCE, 118, None, ("node3",), is_planned=True),)
     alone = without_quorum("node3", 121, 599, has_onset=False, has_ended=False)

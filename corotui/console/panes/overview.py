@@ -36,6 +36,7 @@ from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.health import HealthKind
+from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.overview.model import Overview, Trouble
@@ -144,7 +145,7 @@ class OverviewPane(ClusterPane):
     def _render_causes(self, ring: Ring, context: RenderContext, most: int) -> list[Row]:
         """Return what the doctor has found."""
         diagnosis = self.state.diagnosis
-        if diagnosis is None or self.state.has_planned_symptoms:
+        if diagnosis is None or self.state.has_planned_symptoms or is_losing_a_member(ring):
             return []
         is_busy = bool(self.state.busy)
         if self.state.current_diagnosis is None:

@@ -21,7 +21,10 @@ class ReviewPane(QueryPane):
     heading = "Review"
 
     def summary(self, state: WorkflowState) -> str:
-        return summarize_findings(state.review.findings) if state.review and state.review.findings else ""
+        if state.review is None or not state.review.findings:
+            return ""
+        counts = summarize_findings(state.review.findings)
+        return f"{counts} below the table" if state.review.outcomes else counts
 
     def result(self, state: WorkflowState) -> object:
         return state.review

@@ -8,6 +8,7 @@ from corotui.cluster.finding import Finding, Remedy, Risk, Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.console.render.layout import Cell, RenderContext, Row, StyledLine, StyleName, faint, item, mark
 from corotui.stack.facts.model import NodeFacts
+from corotui.strings import with_period
 
 _HEADLINES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
 
@@ -95,7 +96,7 @@ def render_instructions(remedy: Remedy, context: RenderContext, label: Cell = " 
         if remedy.undo:
             rows += context.note(remedy.undo, first="   ")
     if remedy.consequence and (remedy.risk is not Risk.NONE or (context.shows_commands and remedy.is_guarded)):
-        rows += context.text(remedy.consequence, style="needs", first="   ")
+        rows += context.text(with_period(remedy.consequence), style="needs", first="   ")
     return rows
 
 

@@ -26,7 +26,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
-from corotui.monitor.pacemaker.codes import STANDBY_UNFIT, UNCLEAN
+from corotui.monitor.pacemaker.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -83,7 +83,8 @@ def render_problems(
         rows += causes
     elif findings := _render_findings(ring, context, most):
         rows += findings + ([] if failover or is_busy else context.note(_ASK_DOCTOR, first="  "))
-    if are_services_unread(ring) and ring.any_reachable:
+    is_explained = [finding.code for finding in ring.findings if finding.severity in _STYLES] == [PACEMAKER_UNKNOWN]
+    if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if not rows and ring.stability is not None and ring.stability.is_unstable:
         is_only_token = ring.stability.losses and not ring.stability.unplanned(DisturbanceKind.QUORUM_LOST)

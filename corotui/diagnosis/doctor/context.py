@@ -27,7 +27,7 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LinkView, LoggedLine, Ring, RingEvent
+from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.running_conf import has_complete_cmap
 from corotui.monitor.stability.assessment import stability_of
 from corotui.monitor.stability.model import RingPast
@@ -116,16 +116,6 @@ class DiagnosisContext:
     def is_proxmox(self) -> bool:
         """True if Proxmox VE manages the cluster. Proxmox VE overwrites any corosync.conf that corotui writes."""
         return any("proxmox" in node.facts.managers for node in self.nodes)
-
-    def links_to(self, name: str) -> list[tuple[str, LinkView]]:
-        """Return each running node with each of its links to this node."""
-        running = [node for node in self.nodes if node.is_running]
-        return [(node.name, link) for node in running for link in node.view.links if link.peer == name]
-
-    def is_cut_off(self, name: str) -> bool:
-        """True if all links to the node are down. It stays a member until the token and the consensus time out."""
-        links = self.links_to(name)
-        return bool(links) and not any(link.connected for _, link in links)
 
     def is_outside_ring(self, name: str) -> bool:
         """True if the node is not in the quorate partition. Without quorum this is true for every node."""

@@ -28,8 +28,9 @@ from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.steps import prevents_start
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
+from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.pacemaker.codes import DEVICE_DOWN, RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
+from corotui.monitor.pacemaker.codes import DEVICE_DOWN, HELD, RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.pmxcfs import DIVERGED
@@ -87,7 +88,7 @@ _URGENCIES = {
     **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
     **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
-    **dict.fromkeys((STOPPED, data.HELD), _Urgency.ERROR),
+    **dict.fromkeys((STOPPED, HELD), _Urgency.ERROR),
     WRITES_BLOCKED: _Urgency.WRITES,
     data.RETURN_UNSAFE: _Urgency.PROTECTION,
     NODE_UNREACHABLE: _Urgency.POWER,
@@ -118,7 +119,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     # A start can promote a node. A held node may have the newest data, so it must be eligible by then. The hold
     # may also be the reason why its resource is stopped.
     if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):
-        chosen = next((finding for finding in candidates if finding.code == data.HELD), chosen)
+        chosen = next((finding for finding in candidates if finding.code == HELD), chosen)
     awaited = _progress(context, findings, state, view)
     if not awaited:
         return Guidance(outage, chosen)
@@ -218,8 +219,7 @@ def _progress(
 ) -> str:
     """Return what the cluster is doing by itself. Advice for the state in between would be outdated when it is read."""
     codes = {finding.code for finding in findings}
-    is_leaving = any(name in context.ring.members and context.is_cut_off(name) for name in context.ring.unreachable)
-    if SETTLING in codes or is_leaving:
+    if SETTLING in codes or is_losing_a_member(context.ring):
         return "the new membership"
     if changing := [node.name for node in context.nodes if node.is_changing and not node.awaited_units]:
         return f"the start or stop of corosync on {format_list(changing, most=4)}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_count, format_list, format_span
-from corotui.monitor.links import running_timer
+from corotui.monitor.links import running_timer, silent_members
 from corotui.monitor.model import Ring, RunningOperation, responding_views
 from corotui.stack.pacemaker.awaited import FENCING
 from corotui.stack.pacemaker.fencing import CoverageKind, fence_coverage
@@ -20,7 +20,7 @@ def describe_failover(ring: Ring, now: float) -> str:
     """Return a sentence about a failover or a recovery in progress, or "" if there is none."""
     state = ring.pacemaker
     unclean = [node for node in state.nodes if node.unclean] if state and state.fences else []
-    if not unclean and (silent := _silent_members(ring)):
+    if not unclean and (silent := silent_members(ring)):
         return _awaited_members(ring, silent)
     if state is None:
         return ""
@@ -39,17 +39,6 @@ def describe_failover(ring: Ring, now: float) -> str:
         clauses.append(f"then {format_list(predictions[:_MOST])}")
     sentence = "; ".join(clauses)
     return f"{sentence}." if lost else f"Pacemaker is {sentence}."
-
-
-def _silent_members(ring: Ring) -> list[str]:
-    """Return the members to which all knet links are down. corosync has not given them up yet."""
-    views = responding_views(ring.nodes)
-    silent = []
-    for name in ring.members:
-        links = [link for view in views if name in view.members for link in view.links if link.peer == name]
-        if links and not any(link.connected for link in links):
-            silent.append(name)
-    return silent if len(silent) < len(ring.members) else []
 
 
 def _awaited_members(ring: Ring, silent: list[str]) -> str:

@@ -16,6 +16,7 @@ from corotui.monitor.pacemaker.brief_outages import brief_findings
 from corotui.monitor.pacemaker.codes import (
     DEVICE_DOWN,
     FAILED,
+    HELD,
     NO_FAILOVER,
     UNCLEAN,
     UNFENCEABLE,
@@ -71,8 +72,19 @@ class PacemakerChecks:
         findings += _worst(instance_findings(view, findings))
         findings += _without_successor(self.state, findings)
         findings += _other_failures(view, findings)
+        findings += _holds(self.state)
         notes = [*_earlier_failures(view, findings), *_unfenced_pair(self.state, findings), *_tickets(self.state)]
         return [*findings, *notes]
+
+
+def hold_finding(resource: str, node: str, why: str) -> Finding:
+    """Return the finding for a constraint that the doctor has added."""
+    return Finding(Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why)
+
+
+def _holds(state: Pacemaker) -> Iterator[Finding]:
+    for ban in state.holds_on_online_nodes[:MAX_LISTED]:
+        yield hold_finding(ban.resource, ban.node, f"{ban.node} is back. Run `corotui doctor` for the next step.")
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None, cib: Cib | None = None) -> Ring:

@@ -22,6 +22,7 @@ from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker.codes import (
+    PACEMAKER_UNKNOWN,
     RUNS_TWICE,
     STOPPED,
     UNCLEAN,
@@ -87,7 +88,7 @@ def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
         reason = "is too large" if state.cib_problem is QueryProblem.TOO_LARGE else "could not be read"
         yield Finding(
             Severity.WARNING,
-            "pacemaker-unknown",
+            PACEMAKER_UNKNOWN,
             f"Pacemaker's configuration (the CIB) {reason} on {state.asked}.",
             node=state.asked,
             why="Dependencies, fail counts and the coverage of the fence devices were not checked.",
@@ -99,15 +100,15 @@ def _unknown(state: Pacemaker) -> Finding:
     if state.query_problem is QueryProblem.TOO_LARGE:
         what = f"Pacemaker's status is larger than {OUTPUT_LIMIT >> 20} MiB, so the resource states are unknown."
         remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
-        return Finding(Severity.WARNING, "pacemaker-unknown", what, node=state.asked, remedies=(remedy,))
+        return Finding(Severity.WARNING, PACEMAKER_UNKNOWN, what, node=state.asked, remedies=(remedy,))
     if state.query_problem is QueryProblem.NO_RESPONSE:
         fault = "crm_mon fails" if state.query_error else "Pacemaker is not responding"
         return Finding(
             Severity.WARNING,
-            "pacemaker-unknown",
+            PACEMAKER_UNKNOWN,
             f"{fault} on {state.asked}, so the resource states are unknown.",
             node=state.asked,
-            why="Pacemaker may be starting, stopping or overloaded. No other node has reported the states either.",
+            why="" if state.query_error else "Pacemaker may be starting, stopping or overloaded.",
             evidence=(Evidence(state.query_error, state.asked, "crm_mon"),) if state.query_error else (),
             remedies=(
                 Remedy(
@@ -119,7 +120,7 @@ def _unknown(state: Pacemaker) -> Finding:
     manual = "Run `corotui set-login --sudo` (with a host, use --sudo), or add the SSH user to the group haclient."
     return Finding(
         Severity.WARNING if state.query_problem is QueryProblem.NO_ACCESS else Severity.INFO,
-        "pacemaker-unknown",
+        PACEMAKER_UNKNOWN,
         "The SSH user has no permission to query Pacemaker, so the resource states are unknown.",
         why="Only root and the members of the group haclient can query Pacemaker.",
         remedies=(Remedy("allow the user to query Pacemaker", manual=manual),),

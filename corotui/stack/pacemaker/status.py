@@ -12,6 +12,7 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.services import PacemakerService, find_services
+from corotui.stack.pacemaker.values import HOLD_PREFIX
 
 MAINTENANCE_ON = "crm_attribute -n maintenance-mode -v true"
 MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -D"
@@ -207,6 +208,12 @@ class Pacemaker:
     def may_run_resources(self) -> bool:
         """True unless the partition waits for quorum."""
         return self.quorate or self.no_quorum_policy == "ignore"
+
+    @property
+    def holds_on_online_nodes(self) -> list[Ban]:
+        """The constraints with which the doctor still keeps a resource off a node that has returned."""
+        online = self.online_names
+        return [ban for ban in self.ban_constraints if ban.name.startswith(HOLD_PREFIX) and ban.node in online]
 
     @cached_property
     def services(self) -> tuple[PacemakerService, ...]:

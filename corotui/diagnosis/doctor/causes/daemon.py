@@ -81,13 +81,20 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     if node.view.sudo_advice:
         yield replace(sudo_refusal(node.view), about=access)
         return
-    links = context.links_to(node.name)
+    links = [
+        (peer.name, link)
+        for peer in context.nodes
+        if peer.is_running
+        for link in peer.view.links
+        if link.peer == node.name
+    ]
     up = {link.link for _, link in links if link.connected}
     down = {link.link for _, link in links if not link.connected}
     seen_by = ", ".join(dict.fromkeys(name for name, _ in links))
     evidence = [Evidence(node.error, node.name, "ssh")]
     reason = node.error.rstrip(".")
-    is_silent = context.is_cut_off(node.name)
+    # corosync keeps a dead node as a member until the token and the consensus have timed out.
+    is_silent = bool(down) and not up
     if node.name in context.ring.members and not is_silent:
         what = f"{node.name} is a cluster member but is unreachable over SSH: {reason}."
         why = ""

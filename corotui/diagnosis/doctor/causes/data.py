@@ -15,6 +15,7 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.pacemaker.codes import WRITES_BLOCKED
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
+from corotui.monitor.pacemaker.findings import hold_finding
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
@@ -45,7 +46,6 @@ DISK_FULL = "data-disk-full"
 UNREAD = "data-unread"
 STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
-HELD = "repair-hold"
 SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
 _PAF_PRIMARY_SCORE = 1001
@@ -453,12 +453,12 @@ def _own_constraints(
         is_repaired = _is_repaired(context, problems, resources, hold.node)
         is_online = any(node.name == hold.node and node.online for node in view.state.nodes)
         is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
-        yield Finding(
-            Severity.WARNING,
-            HELD,
-            f"{hold.resource} is kept off {hold.node} for a repair.",
-            node=hold.node,
-            why=f"The constraint {hold.name} stays until {hold.node} is back and repaired.",
+        awaited = "repaired" if is_online else "back and repaired"
+        why = f"The constraint {hold.name} stays until {hold.node} is {awaited}."
+        if is_online and is_repaired:
+            why = f"{hold.node} is back, so the constraint {hold.name} can be removed."
+        yield replace(
+            hold_finding(hold.resource, hold.node, why),
             remedies=(_release(view, hold),) if is_online and is_repaired and not is_stopping else (),
             breaks=subjects_on(resources, Part.REDUNDANCY),
         )

@@ -14,7 +14,7 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon
 from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
-from corotui.monitor.pacemaker.codes import STOPPED, UNCLEAN
+from corotui.monitor.pacemaker.codes import PACEMAKER_UNKNOWN, STOPPED, UNCLEAN
 from corotui.monitor.pacemaker.findings import PacemakerChecks, protection_findings, with_reason
 from corotui.monitor.pacemaker.instances import instance_findings
 from corotui.monitor.pacemaker.nodes import general_findings, split_findings
@@ -60,10 +60,10 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     yield from daemons
     if state.standing is PacemakerStatus.STARTING and not daemons:
         what = "Pacemaker has not elected a designated controller (DC) yet, so the resource states are unknown."
-        yield Finding(Severity.INFO, "pacemaker-unknown", what, why="The election usually takes 20 s.")
+        yield Finding(Severity.INFO, PACEMAKER_UNKNOWN, what, why="The election usually takes 20 s.")
     yield from _invalid_configuration(context)
     for finding in others:
-        if finding.code == "pacemaker-unknown" and any(item.certain for item in daemons):
+        if finding.code == PACEMAKER_UNKNOWN and any(item.certain for item in daemons):
             continue
         if not finding.code.startswith("resource-"):
             yield finding

@@ -25,6 +25,7 @@ from corotui.setup.prerequisites.bonds import bond_findings
 from corotui.setup.prerequisites.corosync import conf_diagnostics
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.messages import last_line, start_reasons
+from corotui.strings import with_period
 
 _RESTART = "systemctl reset-failed pve-cluster; systemctl restart pve-cluster"
 _WAIT_FOR_MOUNT = (
@@ -203,7 +204,7 @@ def _followed_by(first: Remedy, second: Remedy) -> Remedy:
     title = f"{first.title}, and {second.title}"
     if second.manual:
         return replace(second, title=title, manual=f"Correct /etc/hosts on {first.node}. {second.manual}")
-    consequence = f"{second.consequence}. {first.consequence}"
+    consequence = f"{with_period(second.consequence)} {first.consequence}"
     return replace(second, title=title, commands=(*first.commands, *second.commands), consequence=consequence)
 
 
