@@ -292,8 +292,7 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     diagnosis is certain or likely.
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
-    has_place = f". {finding.place} ".lower() in f". {finding.what}".lower() or f"({finding.place})" in finding.what
-    has_place = has_place or f" to {finding.place} " in finding.what
+    has_place = re.search(rf"(?<![\w.-]){re.escape(finding.place)}(?![\w-])", finding.what, re.IGNORECASE)
     place = "" if has_place else finding.place
     location = " ".join(part for part in (node, place) if part)
     prefix = f"{location}: " if location else ""

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
-from corotui.cluster.finding import Remedy
+from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.console.app import load_workflow
@@ -289,6 +289,15 @@ async def test_wait_for_quorum_is_shown_once() -> None:
         guidance = replace(diagnosed(state).diagnosis.guidance, outage="Pacemaker is waiting for quorum.")
         await ui.become(diagnosed(state, guidance=guidance))
         assert " ".join(ui.text.split()).count("waiting for quorum") == 1
+
+
+async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
+    state = overviews.database()
+    warning = Finding(Severity.WARNING, "fence-device-down", "The device ipmi has failed on node1.")
+    ring = replace(state.ring, findings=(warning,), pacemaker_severity=Severity.WARNING)
+    async with console(replace(state, ring=ring)) as ui:
+        assert ui.text.count("ipmi has failed") == 1
+        assert "at risk" in ui.text
 
 
 async def test_failed_query_of_pacemaker_is_shown_once() -> None:

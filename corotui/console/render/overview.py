@@ -76,8 +76,7 @@ def render_problems(
         text = f"The services are shown as they were at {format_clock(taken_at)}."
         rows += context.text(text, style="needs", first=mark("old"))
     failover = describe_failover(ring, context.now)
-    is_blocked = ring.pacemaker is not None and not ring.pacemaker.may_run_resources
-    if failover and not (causes and is_blocked):  # a diagnosis says itself that Pacemaker is waiting for quorum
+    if failover and not (causes and _is_blocked(ring)):  # a diagnosis says itself what Pacemaker is waiting for
         rows += context.text(failover, style="strong", first=mark("running"))
     if causes:
         rows += causes
@@ -93,6 +92,11 @@ def render_problems(
     if not rows and not overview.troubles:
         rows += context.text("Nothing has failed.", first=mark("done"))
     return rows
+
+
+def _is_blocked(ring: Ring) -> bool:
+    state = ring.pacemaker
+    return state is not None and (not state.may_run_resources or bool(state.open_fence_failures))
 
 
 def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]:

@@ -41,6 +41,7 @@ _SENTENCES = {
     HealthKind.OTHER: "a finding needs attention",
     HealthKind.FAILED_EARLIER: "{names} failed earlier",
 }
+_IN_SHORT = {HealthKind.UNSTABLE: "unstable", HealthKind.PACEMAKER_WARNING: "at risk"}
 _NODE_SENTENCES = {
     NodeCondition.HUNG: "no answer from corosync on {names}",
     NodeCondition.UNKNOWN: "the state of {names} is unknown",
@@ -57,8 +58,8 @@ _NOUNS = {
 
 def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
     """Return a clause such as "web is down". With `counts`, it is shorter, and has the number of names."""
-    if counts and trouble.kind is HealthKind.UNSTABLE:
-        return "unstable"
+    if counts and trouble.kind in _IN_SHORT:
+        return _IN_SHORT[trouble.kind]
     if not trouble.names:
         return _SENTENCES.get(trouble.kind, trouble.text)
     if trouble.condition is None:
