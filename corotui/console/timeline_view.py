@@ -131,7 +131,8 @@ class TimelineView:
         timeline = self._built[1]
         if not is_old and not self._console.state.has_planned_symptoms:
             missing = {finding.node for finding in ring.findings if finding.code == MEMBER_MISSING}
-            timeline = with_present_faults(timeline, missing, _links_never_up(ring))
+            lacks_quorum = ring.is_quorum_known and not ring.quorate and any(view.is_responding for view in ring.nodes)
+            timeline = with_present_faults(timeline, missing, _links_never_up(ring), lacks_quorum=lacks_quorum)
         below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
         rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))

@@ -202,3 +202,13 @@ def test_unmanaged_resource_may_run_on_a_banned_node_until_it_is_probed(is_manag
     resource = replace(VIP, nodes=(), managed=is_managed)
     state = overviews.with_services(resource, bans={"pg-vip": ("node3",)}).ring.pacemaker
     assert with_probe_states(state, {}, copy).services[0].state is expected
+
+
+def test_group_is_not_started_on_a_node_where_a_later_part_has_failed() -> None:
+    ring = overviews.failed_group().ring
+    resources = [
+        replace(item, nodes=("node1",)) if item.name == "web-ip" else item for item in ring.pacemaker.resources
+    ]
+    ring = replace(ring, pacemaker=replace(ring.pacemaker, resources=tuple(resources)))
+    (web,) = [row for row in make_overview(ring).rows if row.name == "web"]
+    assert (web.cells["node1"].state, web.cells["node1"].fail_count) == (InstanceState.FAILED, 3)

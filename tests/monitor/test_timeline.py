@@ -203,3 +203,11 @@ def test_node_or_link_that_is_down_without_a_logged_failure_is_not_calm() -> Non
     timeline = with_present_faults(make_timeline(past, NAMES, (0, 1), Axis(0, 60, 10), 599), {"node3"}, (0, 1))
     found = ["".join(map(_LETTERS.get, lane.marks)) for lane in timeline.lanes[1:5]]
     assert found == ["----------", "---------o", ".........o", "--------oo"]
+
+
+def test_quorum_that_is_missing_now_is_not_drawn_as_calm() -> None:
+    timeline = make_timeline(RingPast(observed=OBSERVED), NAMES, (0,), Axis(0, 60, 10), 599)
+    (quorum,) = [
+        lane for lane in with_present_faults(timeline, (), (), lacks_quorum=True).lanes if lane.name == "quorum"
+    ]
+    assert "".join(map(_LETTERS.get, quorum.marks)) == ".........o"

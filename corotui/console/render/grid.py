@@ -41,6 +41,7 @@ _MIN_CELL = len("◐ promoting")
 _MAX_CELL = 24
 _MAX_NOTES = 2  # failures and blocked actions that are listed below a service
 _MAX_REASON = 140  # characters
+_NO_REASON = ("", "error", "failed")  # what crm_mon shows if the agent or systemd has given no reason
 
 _STATE_LOOKS: dict[ServiceState, tuple[str, StyleName]] = {
     ServiceState.DOWN: ("failed", "broken"),
@@ -127,7 +128,7 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
     if 0 < cell.fail_count < INFINITY:
         failures = StyledLine((f" {cell.fail_count}×", "needs" if cell.is_active else "broken"))
     elif cell.fail_count and cell.is_active:  # one failed start or stop sets the count to INFINITY
-        failures = StyledLine((", has failed", "needs"))
+        failures = StyledLine((" (had failed)", "needs"))
     forms = (StyledLine(line, score, failures), StyledLine(line, failures))
     return next((form for form in forms if form.width <= width), line.truncate(width))
 
@@ -273,7 +274,8 @@ def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
         add("failed", f"The action {action.task} of {action.resource} is blocked{reason}.", "broken")
     for failure in row.failures[:_MAX_NOTES]:
         task = failure.task if failure.resource == row.name else f"{failure.resource} {failure.task}"
-        add("needs", f"{task} failed on {failure.node}: {excerpt(failure.reason, _MAX_REASON)}", "needs")
+        reason = "" if failure.reason in _NO_REASON else f": {excerpt(failure.reason, _MAX_REASON)}"
+        add("needs", f"{task} failed on {failure.node}{reason}", "needs")
     if len(row.failures) > _MAX_NOTES:
         add("needs", format_count(len(row.failures) - _MAX_NOTES, "more failed action"), "needs")
     for glyph, text, style in dict.fromkeys(_replica_notes(row)):

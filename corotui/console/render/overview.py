@@ -113,7 +113,7 @@ def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]
 def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
     if len(findings) == 1 and most > 1:
         (only,) = findings
-        return context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity))[:most]
+        return _cut(context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity)), most, context)
     rows = []
     for finding in findings[:most]:
         line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
@@ -135,7 +135,7 @@ def render_diagnosis(
     guidance = diagnosis.guidance
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in guidance.impact:
-        rows += context.text(effect.what, first="  ")[:_MAX_CAUSE_LINES]  # the next step is about this effect
+        rows += _cut(context.text(effect.what, first="  "), _MAX_CAUSE_LINES, context)  # the next step is about it
     if guidance.impact and others:  # it may follow from another problem than the first
         rows = context.text(guidance.impact, style="strong") + rows
     elif guidance.impact:
@@ -173,7 +173,16 @@ def render_earlier_diagnosis(
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:
     if not finding.certain:
         text += " (likely)"
-    return context.text(text, style=_STYLES[finding.severity], first=mark(finding.severity))[:_MAX_CAUSE_LINES]
+    rows = context.text(text, style=_STYLES[finding.severity], first=mark(finding.severity))
+    return _cut(rows, _MAX_CAUSE_LINES, context)
+
+
+def _cut(rows: list[Row], most: int, context: RenderContext) -> list[Row]:
+    """Return the first rows of a text. The last one ends with an ellipsis if the text goes on."""
+    if len(rows) <= most:
+        return rows
+    last = StyledLine(rows[most - 1].line, " …").truncate(context.width)
+    return [*rows[: most - 1], Row(last)]
 
 
 def render_stability(ring: Ring, context: RenderContext) -> list[Row]:

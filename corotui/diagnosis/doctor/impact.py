@@ -32,14 +32,14 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
         return _describe_services(ring)
     if health.has(HealthKind.PACEMAKER_STOPPED):
-        return "Pacemaker is stopped, so it provides no service."
+        return "Pacemaker is stopped, so clients probably cannot use its services."
     if has_pacemaker:
         return _UNKNOWN
     if not ring.quorate:
-        return "Without quorum, the clients of any software that uses corosync are affected."
+        return "No services are configured. Other software that needs quorum is blocked."
     if ring.is_proxmox:
         return "The cluster still has quorum."
-    return "No client should be affected: the cluster has quorum, and no services."
+    return "No client should be affected, because no services are configured."
 
 
 def _describe_services(ring: Ring) -> str:

@@ -322,7 +322,11 @@ def _merged(parts: Sequence[GridRow]) -> dict[str, GridCell]:
     for part in parts:
         for column, cell in part.cells.items():
             columns.setdefault(column, []).append(cell)
-    return {
-        column: replace(min(cells, key=_significance), fail_count=sum(cell.fail_count for cell in cells))
-        for column, cells in columns.items()
-    }
+    merged = {}
+    for column, cells in columns.items():
+        cell = min(cells, key=_significance)
+        has_failed_part = any(part.fail_count and not part.is_active for part in cells)
+        if has_failed_part and cell.state is InstanceState.STARTED:
+            cell = GridCell(InstanceState.FAILED)  # the parts before the failed one keep running
+        merged[column] = replace(cell, fail_count=sum(part.fail_count for part in cells))
+    return merged

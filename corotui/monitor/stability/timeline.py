@@ -189,20 +189,23 @@ def make_timeline(past: RingPast, nodes: Sequence[str], links: Iterable[int], ax
     return Timeline(axis, all_lanes, Lane(LaneKind.TOKEN, "token", tuple(token)), tuple(waits), past.timeout)
 
 
-def with_present_faults(timeline: Timeline, nodes: Container[str | None], links: Iterable[int]) -> Timeline:
-    """Return the timeline in which these nodes and links are down now, even if the logs do not show that."""
-    link_names = {f"link {link}" for link in links}
+def with_present_faults(
+    timeline: Timeline, nodes: Container[str | None], links: Iterable[int], *, lacks_quorum: bool = False
+) -> Timeline:
+    """Return the timeline in which these nodes and links, and the quorum, are down now, whatever the logs show."""
+    down = {(LaneKind.LINK, f"link {link}") for link in links}
+    if lacks_quorum:
+        down.add((LaneKind.QUORUM, "quorum"))
     lanes = []
     for lane in timeline.lanes:
         earlier = lane.marks[:-1]
-        if lane.kind is LaneKind.LINK and lane.name in link_names and not lane.has_trouble:
-            # knet logs nothing about a path that has never been up.
+        is_down = (lane.kind, lane.name) in down
+        if is_down and not lane.has_trouble:
+            # A path that has never been up is not logged, and neither is a quorum that was never reached.
             earlier = tuple(Mark.UNOBSERVED if mark is Mark.CALM else mark for mark in earlier)
-            lanes.append(Lane(lane.kind, lane.name, (*earlier, Mark.DOWN)))
-        elif lane.kind is LaneKind.NODE and lane.name in nodes:
-            lanes.append(Lane(lane.kind, lane.name, (*earlier, max(lane.marks[-1], Mark.DOWN))))
-        else:
-            lanes.append(lane)
+        if is_down or (lane.kind is LaneKind.NODE and lane.name in nodes):
+            lane = Lane(lane.kind, lane.name, (*earlier, max(lane.marks[-1], Mark.DOWN)))
+        lanes.append(lane)
     return replace(timeline, lanes=tuple(lanes))
 
 

@@ -227,7 +227,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
     yield Finding(
         Severity.WARNING,
         "scheduling-pause",
-        f"corosync on {node.name} was not scheduled for {seconds:.1f} s{often}.",
+        f"corosync on {node.name} did not run for {seconds:.1f} s{often}.",
         why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
