@@ -283,7 +283,7 @@ def _failed_starts(index: EventIndex, draft: _Draft) -> list[str]:
     """Return the nodes on which a daemon was started again after an orderly stop, and failed or was skipped."""
     episode = draft.episode
     skipped = index.find((LogKind.COROSYNC_SKIPPED,), episode.first, draft.reacted)
-    nodes = [event.node for event in skipped if event.node in episode.nodes]
+    nodes = [event.node for event in skipped if event.node in episode.nodes and not _is_own_hold(index, event)]
     for crash in episode.of(Signal.CRASH):
         job = index.latest((LogKind.COROSYNC_STOPPING, LogKind.PACEMAKER_STOPPING), crash.node, crash.at)
         if job is None or crash.kind not in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED):
@@ -292,6 +292,19 @@ def _failed_starts(index: EventIndex, draft: _Draft) -> list[str]:
         if any(start.unit in ("", crash.unit) for start in starts):
             nodes.append(crash.node)
     return nodes
+
+
+def _is_own_hold(index: EventIndex, skipped: LogEvent) -> bool:
+    """True if corotui itself kept corosync from starting, as it does while `reboot --run` updates its package."""
+    if skipped.detail:
+        return "/corotui" in skipped.detail  # the file in the condition
+    # systemd names the condition only since version 250.
+    for event in index.find((LogKind.COROTUI_CHANGE, LogKind.COROSYNC_STARTED), skipped.at, node=skipped.node):
+        if event.kind is LogKind.COROSYNC_STARTED:
+            break
+        if event.action == "reboot":
+            return True
+    return False
 
 
 def _classify(index: EventIndex, draft: _Draft, inquorate: Sequence[str]) -> tuple[IncidentKind, Sequence[str]]:

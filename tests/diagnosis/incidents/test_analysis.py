@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.changes.reboot.job import HOLD_FILE
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import (
@@ -491,3 +492,29 @@ def test_request_stays_the_cause_if_the_scheduler_then_loses_the_remote_node() -
         6 a fenced Operation 'reboot' targeting edge by a for stonith_admin.13@a: OK (complete)
     """)
     assert (incident.trigger.kind, incident.fencings[0].requested_by) == ("fence-request", "stonith_admin")
+
+
+_SKIPPED = "corosync.service - Corosync Cluster Engine was skipped because of an unmet condition check ({})."
+_SKIPPED_BEFORE_250 = "Condition check resulted in Corosync Cluster Engine being skipped."
+
+
+@pytest.mark.parametrize(
+    ("line", "reboots", "has_failed"),
+    [
+        (_SKIPPED.format(f"ConditionPathExists=!{HOLD_FILE}"), True, False),
+        (_SKIPPED.format(f"ConditionPathExists=!{HOLD_FILE}"), False, False),
+        (_SKIPPED.format("ConditionPathExists=/srv/ready"), True, True),
+        (_SKIPPED_BEFORE_250, True, False),
+        (_SKIPPED_BEFORE_250, False, True),
+    ],
+)
+def test_start_that_corotui_has_held_back_is_no_failure(line: str, reboots: bool, has_failed: bool) -> None:
+    stopped = f"""
+    -1 b corotui corotui change: begin, user ann
+    0 b systemd Stopping corosync.service - Corosync Cluster Engine...
+    0.1 b corosync [MAIN  ] Node was shut down by a signal
+    0.3 ac corosync [TOTEM ] A new membership (1.40) was formed. Members left: 2
+    2 b systemd {line}
+    """
+    reboot = "4 b corotui corotui change: reboot, user ann\n4.1 b systemd-logind System is rebooting."
+    assert only_incident(stopped, reboot * reboots).has_failed_to_restart is has_failed
