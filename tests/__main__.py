@@ -15,7 +15,7 @@ QUICK_PACKAGES = ("openssh-client", "git")
 if os.geteuid() == 0:
     QUICK_PACKAGES += ("e2fsprogs",)  # only chattr keeps root from writing to a file
 # Debian packages for practice nodes and their BMCs, an SSH server, terminal sessions, manual pages, shell completion,
-# Ansible inventories and playbooks, and the linter of the node scripts.
+# Ansible inventories and playbooks, the database of pmxcfs, and the linter of the node scripts.
 PACKAGES = (
     *QUICK_PACKAGES,
     "debootstrap",
@@ -35,6 +35,7 @@ PACKAGES = (
     "busybox",
     "ansible-core",
     "shellcheck",
+    "sqlite3",
 )
 VM_PACKAGES = ("qemu-system-x86", "qemu-utils", "libfaketime")
 

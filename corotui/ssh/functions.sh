@@ -332,9 +332,14 @@ pmxcfs_state() {
 
 # pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
 # counts the writes to the database (pve-cluster 9.1, memdb.c). Unlike the state, this changes with every write.
+#
+# pmxcfs opens its database before it forks (pmxcfs.c), so it holds no lock, and sqlite3 believes that it is alone. It
+# would then delete the write-ahead log that pmxcfs still uses, and even with -readonly it truncates the shared memory.
+# A stopped pmxcfs leaves no such log.
 pmxcfs_contents() {
-    local found key
-    ! found=$(limit 3 sqlite3 -readonly /var/lib/pve-cluster/config.db 'select version from tree where inode = 0') ||
+    local found key database=/var/lib/pve-cluster/config.db access=immutable
+    [ ! -e "$database-wal" ] || access=readonly_shm
+    ! found=$(limit 3 sqlite3 "file:$database?mode=ro&$access=1" 'select version from tree where inode = 0') ||
         echo "writes $found"
     found=$(pve_limit 2 head -c 524288 /etc/pve/.vmlist) || return 0
     printf 'guests %s\n' "$(printf %s "$found" | tr -d '\n')"

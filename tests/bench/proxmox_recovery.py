@@ -47,7 +47,9 @@ def _split(site: ProxmoxSite) -> None:
 
     def choose_side() -> None:
         for name in ("node1", "node3"):
-            site.on(name, "sqlite3 /var/lib/pve-cluster/config.db '.backup /root/config.db'")
+            site.on(
+                name, "sqlite3 'file:/var/lib/pve-cluster/config.db?mode=ro&readonly_shm=1' '.backup /root/config.db'"
+            )
         site.on("node3", "cp /etc/pve/qemu-server/130.conf /root; systemctl stop pve-cluster corosync")
         site.on("node3", "mv /var/lib/pve-cluster/config.db* /tmp; nft flush ruleset")
         site.on("node3", "systemctl start corosync pve-cluster")

@@ -55,7 +55,7 @@ read_status() {
     failure=$?
     return "$failure"
 }
-status_error() { limit 2 crm_mon -1 2>&1 >/dev/null; }
+status_error() { { limit 2 crm_mon -1 >/dev/null; } 2>&1; }
 failure=
 pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools

@@ -19,11 +19,14 @@ from corotui.monitor.pmxcfs import DIVERGED
 from corotui.stack.facts.pmxcfs import describe_overwrite, format_guests
 
 BACKUPS = "/var/lib/pve-cluster/backup"
+_DATABASE = "/var/lib/pve-cluster/config.db"
 SAVE_DATABASE = (
-    f"umask 077 && mkdir -p {BACKUPS} && sqlite3 -cmd '.timeout 10000' /var/lib/pve-cluster/config.db "
-    f'".backup {BACKUPS}/corotui-$(date +%Y%m%d-%H%M%S).db"'
+    f"umask 077 && mkdir -p {BACKUPS} && copy={BACKUPS}/corotui-$(date +%Y%m%d-%H%M%S).db && "
+    f"if [ -e {_DATABASE}-wal ]; then access=readonly_shm; else access=immutable; fi && "
+    f"""sqlite3 -cmd '.timeout 10000' "file:{_DATABASE}?mode=ro&$access=1" ".backup $copy" && """
+    """sqlite3 "$copy" 'pragma quick_check' | grep -qx ok"""
 )
-"""sqlite3's `.backup` gives a consistent copy while pmxcfs runs."""
+"""Copies the database while pmxcfs runs. `pmxcfs_contents` in ssh/functions.sh explains the kind of access."""
 
 
 def _joining(plan: Plan) -> list[str]:
