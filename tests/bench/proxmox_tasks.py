@@ -35,6 +35,7 @@ VERSIONS = (
     "corosync-cmapctl -g totem.config_version | sed 's/.* //'; sed -n 's/.*config_version: //p' /etc/pve/corosync.conf"
 )
 LEFTOVERS = "ls /etc/pve /etc/pve/priv/lock /etc/corosync | grep -E 'corotui-new|corotui-[0-9a-f]{16}|file-corosync'"
+DELETED_FILES = "ls -l /proc/$(cat /run/pve-cluster.pid)/fd | grep 'config.db.*(deleted)'"
 JOIN_CHECK = (
     "perl -MPVE::Cluster -MPVE::Corosync -e 'PVE::Cluster::cfs_update(); "
     'my ($errors) = PVE::Corosync::verify_conf(PVE::Cluster::cfs_read_file("corosync.conf")); exit scalar @$errors\''
@@ -162,6 +163,7 @@ class Trial:
             self.check(len(versions) == 2 and len(set(versions)) == 1, f"{node} runs another version: {versions}")
             left = self.on(node, LEFTOVERS).stdout.split()
             self.check(not left, f"{node} has leftovers: {left}")
+            self.check(not self.on(node, DELETED_FILES).stdout, f"pmxcfs on {node} writes to a deleted file")
         self.check("Quorate:          Yes" in self.on("node1", "pvecm status").stdout, "pvecm status fails")
         self.check(self.on("node1", JOIN_CHECK).returncode == 0, "pvecm would refuse a join")
 
