@@ -7,6 +7,7 @@ from dataclasses import field
 from corotui.classes import dataclass
 from corotui.monitor.health import HealthKind, HealthProblem, HealthState, cluster_health, flapping_now
 from corotui.monitor.model import Ring, runs_only_default_conf
+from corotui.monitor.pacemaker.codes import SUSPENDED
 
 Symptoms = frozenset[HealthProblem]
 
@@ -37,6 +38,9 @@ def symptoms_of(ring: Ring) -> Symptoms:
         is_failure = problem.kind.state in _FAILED_STATES or problem.kind is HealthKind.PROBE_FAILED
         if is_failure and problem.kind not in intended:
             symptoms.add(problem)
+    for finding in ring.findings:
+        if finding.code == SUSPENDED:  # everything works, but the repair is not finished
+            symptoms.add(HealthProblem(HealthKind.PACEMAKER_WARNING, finding.place))
     # A node that does not answer is one problem, but it matters to the doctor whether the others still count it.
     for view in ring.nodes:
         if view.name not in ring.members:

@@ -43,6 +43,7 @@ from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.proxmox_ha import HaGuest, HaStatus
 from corotui.monitor.service_probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
+from corotui.monitor.symptoms import symptoms_of
 from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
@@ -293,3 +294,14 @@ def test_service_whose_writes_hang_is_down_in_every_view(blocks_writes: bool, st
     assert ring_document(ring)["pacemaker"]["services"][0]["state"] == state
     assert make_overview(ring).rows[0].state == state
     assert f'service="pgsql",state="{state}"}} 1.0' in scrapes.text(ring)
+
+
+@pytest.mark.parametrize("is_suspended", [True, False])
+def test_suspended_replication_is_a_risk_and_starts_a_diagnosis(is_suspended: bool) -> None:
+    ring = overviews.database().ring
+    database, *others = ring.pacemaker.resources
+    replicas = {node: replace(replica, is_suspended=is_suspended) for node, replica in database.replicas.items()}
+    state = replace(ring.pacemaker, resources=(replace(database, replicas=replicas), *others))
+    ring = with_pacemaker(ring, state, ring.cib)
+    assert (cluster_health(ring).state is HealthState.AT_RISK) is is_suspended
+    assert bool(symptoms_of(ring)) is is_suspended

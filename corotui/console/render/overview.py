@@ -82,7 +82,7 @@ def render_problems(
         rows += causes
     elif findings := _render_findings(ring, context, most):
         rows += findings + ([] if failover or is_busy else context.note(_ASK_DOCTOR, first="  "))
-    is_explained = [finding.code for finding in ring.findings if finding.severity in _STYLES] == [PACEMAKER_UNKNOWN]
+    is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if not rows and ring.stability is not None and ring.stability.is_unstable:

@@ -52,6 +52,9 @@ def _describe_services(ring: Ring) -> str:
     silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
+    # Commits that wait for a lost standby are noticed only after some seconds.
+    if alone := [service.name for service in wanted if service.main.needs_promotion and not service.main.nodes[1:]]:
+        return f"The services are running, but there is no standby of {format_list(alone, most=_MAX_NAMES)}."
     if len(wanted) > _MAX_NAMES:
         return f"All {len(wanted)} services are still running."
     return f"{format_list([service.name for service in wanted])} {'is' if len(wanted) == 1 else 'are'} still running."

@@ -13,6 +13,7 @@ from corotui.cluster.finding import (
     SPLIT_BRAIN,
     Finding,
     PacemakerChange,
+    Risk,
     Severity,
 )
 from corotui.cluster.phrasing import format_list
@@ -30,7 +31,16 @@ from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.pacemaker.codes import DEVICE_DOWN, HELD, RUNS_TWICE, STOPPED, UNCLEAN, WRITES_BLOCKED
+from corotui.monitor.pacemaker.codes import (
+    DEVICE_DOWN,
+    HELD,
+    PACEMAKER_UNKNOWN,
+    RUNS_TWICE,
+    STOPPED,
+    SUSPENDED,
+    UNCLEAN,
+    WRITES_BLOCKED,
+)
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.monitor.pmxcfs import DIVERGED
@@ -85,7 +95,7 @@ _URGENCIES = {
         (DataDamage.CRASHED, DataDamage.LOCKED, DataDamage.OUTDATED, data.STOP_OUTDATED), _Urgency.RECOVERY
     ),
     **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
-    **dict.fromkeys((QUORUM_FORCED, data.SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
+    **dict.fromkeys((QUORUM_FORCED, SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
     **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),
     # These bring a standby back within seconds, which is better than to give up the synchronous replication.
     **dict.fromkeys((STOPPED, HELD), _Urgency.ERROR),
@@ -120,6 +130,10 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     # may also be the reason why its resource is stopped.
     if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):
         chosen = next((finding for finding in candidates if finding.code == HELD), chosen)
+    # Only Pacemaker's state shows whether a lost node was a primary, which must be prepared before it boots.
+    if chosen is not None and chosen.code == NODE_UNREACHABLE and chosen.remedies[0].risk is Risk.NODE:
+        unread = [finding for finding in findings if finding.code == PACEMAKER_UNKNOWN and finding.remedies]
+        chosen = next(iter(unread), chosen)
     awaited = _progress(context, findings, state, view)
     if not awaited:
         return Guidance(outage, chosen)

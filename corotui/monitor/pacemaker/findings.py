@@ -18,6 +18,7 @@ from corotui.monitor.pacemaker.codes import (
     FAILED,
     HELD,
     NO_FAILOVER,
+    SUSPENDED,
     UNCLEAN,
     UNFENCEABLE,
 )
@@ -72,7 +73,7 @@ class PacemakerChecks:
         findings += _worst(instance_findings(view, findings))
         findings += _without_successor(self.state, findings)
         findings += _other_failures(view, findings)
-        findings += _holds(self.state)
+        findings += _unfinished_repairs(self.state)
         notes = [*_earlier_failures(view, findings), *_unfenced_pair(self.state, findings), *_tickets(self.state)]
         return [*findings, *notes]
 
@@ -82,9 +83,15 @@ def hold_finding(resource: str, node: str, why: str) -> Finding:
     return Finding(Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why)
 
 
-def _holds(state: Pacemaker) -> Iterator[Finding]:
+def _unfinished_repairs(state: Pacemaker) -> Iterator[Finding]:
+    """Yield what the doctor's steps have left behind. Only the doctor reads enough to say when it can be undone."""
     for ban in state.holds_on_online_nodes[:MAX_LISTED]:
         yield hold_finding(ban.resource, ban.node, f"{ban.node} is back. Run `corotui doctor` for the next step.")
+    for resource in state.service_resources:
+        if any(replica.is_suspended for replica in resource.replicas.values()):
+            what = f"The synchronous replication of {resource.name} is suspended."
+            why = "A failover can lose acknowledged writes. Run `corotui doctor` for the next step."
+            yield Finding(Severity.WARNING, SUSPENDED, what, place=resource.name, why=why)
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None, cib: Cib | None = None) -> Ring:

@@ -75,6 +75,8 @@ class Replica:
     """True only in the answer of a primary whose commits hang for lack of a standby."""
     lacks_wal: bool = False
     """True if a disconnected instance can never catch up, because the primary has removed the log that it needs."""
+    is_suspended: bool = False
+    """True if the doctor's step for hanging writes is still in effect on this instance or on its primary."""
 
     @property
     def is_unfit(self) -> bool:

@@ -32,6 +32,7 @@ SELECT jsonb_build_object('is_standby', true, 'system', :'system', 'timeline', :
   'position', pg_last_wal_replay_lsn() - '0/0',
   'silence', (SELECT extract(epoch FROM now() - last_msg_receipt_time) FROM pg_stat_get_wal_receiver()),
   'age', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
+  'is_suspended', coalesce(current_setting('corotui.suspended', true), '') <> '',
   'is_paused', pg_is_wal_replay_paused(),
   'is_delayed', coalesce(current_setting('recovery_min_apply_delay', true), '0') <> '0',
   'is_restoring', pg_last_wal_receive_lsn() IS NULL AND (current_setting('primary_conninfo', true) = '') IS NOT TRUE,
@@ -47,6 +48,7 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
   'oldest', (SELECT min(right(name, 16) COLLATE "C") FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'),
   'segment_size', (SELECT bytes_per_wal_segment FROM pg_control_init()),
   'synchronous_names', current_setting('synchronous_standby_names'),
+  'is_suspended', coalesce(current_setting('corotui.suspended', true), '') <> '',
   'skips_waiting', current_setting('synchronous_commit') IN ('off', 'local') OR EXISTS
     (SELECT FROM pg_db_role_setting WHERE setconfig::text ~* 'synchronous_commit=(off|local|false|no|0)'),
   'waiting', (SELECT count(*) FROM pg_stat_get_activity(NULL)
@@ -99,6 +101,8 @@ class _Server:
     """True if a standby's last transaction is from before its start."""
     history: str = ""
     synchronous_names: str = ""
+    is_suspended: bool = False
+    """True if the doctor's command has turned the synchronous replication off, and has saved the setting."""
     skips_waiting: bool = False
     senders: tuple[_Sender, ...] = ()
     waiting: int = 0
@@ -159,7 +163,7 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     state, detail = _state(standby, sender, delay or 0.0, lag)
     if state.is_fault and lag:
         delay = standby.age  # replay_lag changes only while the standby answers
-    replica = Replica(state, detail, lag, delay)
+    replica = Replica(state, detail, lag, delay, is_suspended=primary.is_suspended or standby.is_suspended)
     # Such a standby connects every 5 s, and is rejected at once.
     is_stuck = state is ReplicaState.DISCONNECTED and sender is None
     if is_stuck and lacks_wal(standby.lineage, primary.lineage):

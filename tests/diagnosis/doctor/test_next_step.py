@@ -540,3 +540,13 @@ async def test_member_whose_links_and_ssh_have_just_failed_is_awaited(scene: Sce
         scene.nodes[name].disconnect("2")
     step = await scene.guidance()
     assert (step.finding, step.awaited) == (None, "the new membership")
+
+
+async def test_lost_node_is_not_powered_on_first_while_pacemaker_cannot_be_read(scene: Scene) -> None:
+    scene.lose("node2")
+    remove_from_ring(scene.nodes, "node2")
+    for name in ("node1", "node3"):
+        scene.nodes[name].facts["service"] += "\n\nLoadState=loaded\nUnitFileState=enabled\n"
+    scene.status = ""
+    step = await scene.guidance()
+    assert step.finding.code == "pacemaker-unknown"

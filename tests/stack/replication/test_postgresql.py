@@ -126,3 +126,9 @@ def test_only_a_connection_with_recent_messages_is_a_sign_of_life(silence: float
     primary = primary | {"senders": [item | {"silence": silence} for item in primary["senders"]]}
     assert PAF.connections(Reply((json.dumps(standby),), 0)).follows_primary is is_alive
     assert ("node2" in PAF.connections(Reply((json.dumps(primary),), 0)).peers) is is_alive
+
+
+@pytest.mark.parametrize("side", ["source", "standby"])
+def test_suspension_on_either_node_is_reported(side: str) -> None:
+    assert not answer().is_suspended
+    assert answer(**{side: {"is_suspended": True}}).is_suspended

@@ -13,7 +13,7 @@ from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
-from corotui.monitor.pacemaker.codes import WRITES_BLOCKED
+from corotui.monitor.pacemaker.codes import SUSPENDED, WRITES_BLOCKED
 from corotui.monitor.pacemaker.fencing import fencing_obstacle
 from corotui.monitor.pacemaker.findings import hold_finding
 from corotui.monitor.pacemaker.view import PacemakerView
@@ -46,7 +46,6 @@ DISK_FULL = "data-disk-full"
 UNREAD = "data-unread"
 STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
-SUSPENDED = "replication-suspended"
 MOVE_LEFT = "constraint-left-over"
 _PAF_PRIMARY_SCORE = 1001
 """PAF 2.3 gives this score to the primary, and at most 1000 to a standby (pgsqlms, _check_locations)."""

@@ -137,11 +137,19 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     elif starts_at_boot and _is_unheld_primary(context, names):
         manual = "Do not do this until it is the next step. It was the primary, so it must be prepared first."
         risk = Risk.NODE
+    elif starts_at_boot and _is_pacemaker_unread(context):
+        manual += " If it ran a database's primary, it must be prepared first. That is unknown until Pacemaker answers."
+        risk = Risk.NODE
     title = f"power on {format_list(names, most=4)}"
     if _are_declared(context, names):
         title = f"remove {format_list(names, most=4)} from the cluster, or power on after a repair"
         manual = f"You have declared {format_list(names, most=4)} dead. {_removal_advice(names)} To power on: {manual}"
     return Remedy(title, privileged=False, risk=risk, manual=manual)
+
+
+def _is_pacemaker_unread(context: DiagnosisContext) -> bool:
+    state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
+    return state is not None and state.standing is PacemakerStatus.UNKNOWN
 
 
 def _are_declared(context: DiagnosisContext, names: Sequence[str]) -> bool:
