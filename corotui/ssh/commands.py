@@ -693,10 +693,16 @@ def paused(clock: asyncio.Timeout) -> Iterator[None]:
         clock.reschedule(None if remaining is None else loop.time() + remaining)
 
 
+def describe_loss(error: Exception) -> str:
+    """Return a clause about a lost connection, with its reason if the error has one."""
+    reason = one_line(str(error))
+    return "the connection was lost" if reason in ("", "Connection lost") else f"the connection was lost: {reason}"
+
+
 def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
     """Return the error for a connection that was lost while a command was running."""
     return NodeUnreachableError(
-        f"the connection was lost: {one_line(str(error)) or 'closed'}",
+        describe_loss(error),
         node=node,
         stage="run",
         changed="The command may or may not have finished on the node.",

@@ -13,7 +13,7 @@ from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import UNRESPONSIVE_ADVICE, CorotuiError, NodeUnreachableError
 from corotui.ssh.batch import is_batched
-from corotui.ssh.commands import CommandRun, CommandShell, Process, paused, restart_clock
+from corotui.ssh.commands import CommandRun, CommandShell, Process, describe_loss, paused, restart_clock
 from corotui.ssh.fanout import SharedAttempts, attempts
 from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
 
@@ -138,7 +138,7 @@ class RemoteShell(CommandShell):
         except (asyncssh.Error, OSError) as error:
             if isinstance(error, asyncssh.ChannelOpenError) and not connection.is_closed():
                 raise
-            raise self._unreachable(f"the connection was lost: {one_line(str(error))}") from None
+            raise self._unreachable(describe_loss(error)) from None
         return _RemoteProcess(channel, session)
 
     def _unreachable(self, what: str, next_step: str = UNRESPONSIVE_ADVICE) -> NodeUnreachableError:

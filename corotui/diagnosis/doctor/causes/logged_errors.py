@@ -174,7 +174,8 @@ def _meaning(message: Message | None) -> str:
 
 def with_logged_reason(context: DiagnosisContext, finding: Finding) -> Finding:
     """Add the most relevant logged error to the headline of a finding that gives no cause."""
-    if finding.code not in _SYMPTOMS:
+    has_own_error = any(item.source == "crm_mon" for item in finding.evidence)
+    if finding.code not in _SYMPTOMS or has_own_error:
         return finding
     names = affected_nodes(finding)
     problems = [
