@@ -300,6 +300,12 @@ async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
         assert "at risk" in ui.text
 
 
+async def test_cause_that_is_too_long_ends_with_an_ellipsis() -> None:
+    finding = replace(console_states.FIREWALL, what="The firewall drops it. " * 30)
+    async with console(diagnosed(console_states.ring(healthy=False), finding)) as ui:
+        assert [line for line in ui.lines if "firewall drops it" in line][-1].rstrip().endswith("…")
+
+
 async def test_failed_query_of_pacemaker_is_shown_once() -> None:
     state = console_states.ring()
     unknown = Pacemaker(PacemakerStatus.UNKNOWN, "node1", NOW, query_problem=QueryProblem.NO_RESPONSE)

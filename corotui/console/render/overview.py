@@ -96,7 +96,10 @@ def render_problems(
 
 def _is_blocked(ring: Ring) -> bool:
     state = ring.pacemaker
-    return state is not None and (not state.may_run_resources or bool(state.open_fence_failures))
+    if state is None:
+        return False
+    unclean = [node.name for node in state.nodes if node.unclean]
+    return not state.may_run_resources or any(failure.resource in unclean for failure in state.open_fence_failures)
 
 
 def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]:

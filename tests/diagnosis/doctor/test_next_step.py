@@ -533,6 +533,15 @@ async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_h
     assert "still running" not in impact(replace(ring, nodes=silent))
 
 
+async def test_primary_without_a_standby_is_not_just_called_running(scene: Scene) -> None:
+    for name in ("node1", "node3"):
+        scene.stop_instance(name)
+    await scene.guidance()
+    state = next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
+    ring = with_pacemaker(scene.found.context.ring, state)
+    assert "no standby" in describe_impact(ring, Health(()), has_pacemaker=True, has_outage=False)
+
+
 async def test_member_whose_links_and_ssh_have_just_failed_is_awaited(scene: Scene) -> None:
     scene.lose("node2")
     assert (await scene.guidance()).finding.code == "node-unreachable"

@@ -15,7 +15,7 @@ from corotui.setup.prerequisites.checks import findings
 from corotui.setup.prerequisites.corosync import is_installed
 from corotui.setup.prerequisites.node import findings as node_findings
 from corotui.stack.facts.daemons import Service
-from corotui.stack.facts.model import Clock, Corosync, Disk, NodeFacts, Os, PortUse
+from corotui.stack.facts.model import Clock, Corosync, Disk, NodeFacts, Os, PackageCheck, PackageUse, PortUse
 from tests.support.facts_builder import facts, interface
 
 MIB = 1 << 20
@@ -289,3 +289,9 @@ def test_presence_of_another_cluster_management_tool_is_informational(manager: s
     assert (found.severity, found.node) == (Severity.INFO, "node1")
     assert "node1" in found.what
     assert found.why
+
+
+def test_lock_of_the_package_manager_is_a_warning() -> None:
+    check = PackageCheck(PackageUse.CLUSTER, "corosync", True, lock="It is held by process 7 (apt).")
+    found = only("package-lock-held", replace(facts("node1"), package_checks=(check,)))
+    assert (found.severity, found.node) == (Severity.WARNING, "node1")
