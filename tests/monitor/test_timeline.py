@@ -117,10 +117,15 @@ def test_quorum_is_down_only_while_no_node_has_it() -> None:
     assert lanes(RingPast(lost, OBSERVED, intervals=(alone, *others)))["quorum"] == "-----ooooo"
 
 
-@pytest.mark.parametrize(("logs", "mark"), [(NAMES[:1], "!"), (NAMES[:2], "o"), (NAMES, "o")])
-def test_loss_of_quorum_is_down_unless_most_logs_are_missing(logs: tuple[str, ...], mark: str) -> None:
-    lost = Disturbance(DisturbanceKind.QUORUM_LOST, 310, 20, logs)
-    assert lanes(RingPast((lost,), OBSERVED))["quorum"][5] == mark
+@pytest.mark.parametrize(
+    ("losers", "logs", "mark"),
+    [(NAMES[:1], NAMES[:1], "!"), (NAMES[:1], NAMES, "-"), (NAMES[:2], NAMES[:2], "o"), (NAMES, NAMES, "o")],
+)
+def test_loss_of_quorum_is_down_unless_the_majority_may_have_kept_it(losers: tuple, logs: tuple, mark: str) -> None:
+    lost = Disturbance(DisturbanceKind.QUORUM_LOST, 310, 20, losers)
+    intervals = tuple(without_quorum(node, 310, 330) for node in losers)
+    observed = {node: OBSERVED[node] for node in logs}
+    assert lanes(RingPast((lost,), observed, intervals=intervals))["quorum"][5] == mark
 
 
 def test_restarted_node_that_cannot_join_is_not_planned() -> None:

@@ -231,6 +231,7 @@ def _quorum_lane(past: RingPast, node_count: int, axis: Axis, now: float) -> Lan
         gaps = [Period(interval.since, _end_of(interval, now)) for interval in lacking if node in interval.nodes]
         quorate += without(periods, gaps)
     marks = _observed(quorate, axis, now)
+    witnessed = {cell for cell, mark in enumerate(marks) if mark is Mark.CALM}
     for item in past.disturbances:
         if item.kind is DisturbanceKind.ALL_DOWN and not item.nodes:
             _raise(marks, axis.between(item.at, item.at), Mark.DOWN)
@@ -242,7 +243,9 @@ def _quorum_lane(past: RingPast, node_count: int, axis: Axis, now: float) -> Lan
             end = item.at + item.seconds
         is_minority = 0 < len(item.nodes) < node_count / 2  # the nodes whose log is missing may have had quorum
         mark = Mark.DISTURBED if is_minority else Mark.DOWN
-        _raise(marks, axis.between(item.at, max(item.at, end)), Mark.PLANNED if item.is_planned else mark)
+        for cell in axis.between(item.at, max(item.at, end)):
+            if not (is_minority and cell in witnessed):
+                _raise(marks, range(cell, cell + 1), Mark.PLANNED if item.is_planned else mark)
     return Lane(LaneKind.QUORUM, "quorum", tuple(marks))
 
 
