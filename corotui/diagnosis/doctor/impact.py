@@ -35,10 +35,12 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
         return "Pacemaker is stopped, so clients probably cannot use its services."
     if has_pacemaker:
         return _UNKNOWN
+    if ring.is_proxmox and ring.quorate:
+        return "The cluster still has quorum."
+    if ring.is_proxmox:
+        return "No guest can start without quorum, and HA can reset the nodes."
     if not ring.quorate:
         return "No services are configured. Other software that needs quorum is blocked."
-    if ring.is_proxmox:
-        return "The cluster still has quorum."
     return "No client should be affected, because no services are configured."
 
 

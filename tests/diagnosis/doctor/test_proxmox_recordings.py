@@ -39,3 +39,7 @@ def test_cause_comes_first_and_pacemaker_is_not_mentioned(name: str, tmp_path: P
 def test_survivor_without_quorum_is_told_how_to_remove_the_dead_nodes(tmp_path: Path) -> None:
     step = replay_situation("majority-dead-0", tmp_path, "--json").document["next_step"]
     assert "`corotui member remove node2 node3 --dead`" in step["remedies"][0]["manual"]
+
+
+def test_cluster_without_quorum_is_told_what_happens_to_its_guests(tmp_path: Path) -> None:
+    assert "guest" in replay_situation("typo-0", tmp_path).stdout.splitlines()[0]
