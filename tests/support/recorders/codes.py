@@ -81,6 +81,7 @@ CHECKS: dict[str, Callable[..., Any]] = {
 }
 """The checks by their names in the recording."""
 _CHECK_NAMES = {function.__code__: name for name, function in CHECKS.items()}
+_CHECK_NAMES[prerequisites.findings.__code__] = "prerequisites"  # most tests call it directly
 
 NO_SPACE = "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)"
 LOST = {"arrived": 0, "milliseconds": None, "round_trips": None, "largest": None}
