@@ -27,6 +27,7 @@ REFUSALS = {
     *("dlm-multiple-links", "fencing-unknown", "new-node-dlm", "new-node-sbd", "new-node-sbd-disk"),
     *("new-node-watchdog", "pmxcfs-unhealthy", "qdevice-cluster-name", "qdevice-left-running", "qdevice-not-set-up"),
     *("qdevice-settings-unread", "qdevice-tie-breaker", "reset", "sbd-even-votes", "sbd-quorum-device", "sbd-two-node"),
+    "pmxcfs-diverged",
 }
 
 WITHOUT_INPUT = {
@@ -87,6 +88,7 @@ WITHOUT_INPUT = {
         "It needs a journal or the nodes' record of a change. See tests/engine/test_change_record.py.",
     ),
     "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/diagnosis/doctor/.",
+    "data-ahead": "It needs the files of two databases. See tests/simulation/test_emergencies.py.",
     "incident": "Its inputs are the reports and incidents in test_stored_data.py.",
     "logs-missing": "It needs the collection of logs from nodes. See tests/diagnosis/doctor/.",
     "link-unusable": "It needs links that were chosen in a session.",

@@ -42,7 +42,7 @@ pytestmark = pytest.mark.slow
 
 Machines = dict[str, Machine]
 
-NUMBERED = ("0.2.0", "0.3.0", "0.4.0")
+NUMBERED = ("0.2.0", "0.3.0", "0.4.0", "0.5.0")
 """These releases were recorded in the same states as 869c02f2."""
 RECENT = ("869c02f2", *NUMBERED)
 
@@ -136,6 +136,8 @@ MEMBERS_AFTER_EVENTS = {
     "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
     **{release: [("node1", "node2"), ("node1", "node2", "node3")] for release in RECENT},
 }
+DIAGNOSED = {"0.5.0": ["daemon-stopped"]}
+"""What the automatic diagnosis found while node3 was stopped."""
 
 ON_DEBIAN_13 = ("fe718a0b", *RECENT)
 
@@ -350,7 +352,9 @@ def test_history_written_by_earlier_release_is_readable(
     directory = copied(f"{release}/applied")
     assert main(["history", str(directory.path), "--since", "2026-12-20", "--json"]) == 0
     printed = json.loads(capsys.readouterr().out)
-    events = printed["events"]
+    diagnosed = [event["fields"]["code"] for event in printed["events"] if event["kind"] == "diagnosed"]
+    assert diagnosed == DIAGNOSED.get(release, [])
+    events = [event for event in printed["events"] if event["kind"] != "diagnosed"]
     expected = MEMBERS_AFTER_EVENTS[release]
     assert [(event["node"], event["severity"]) for event in events] == [("node3", "info")] * len(expected)
     with RingHistory(directory) as history:
