@@ -68,7 +68,7 @@ class ChangeRecord:
         return record
 
     def to_text(self) -> str:
-        """Return the record as one line. `change_state` in ssh/functions.sh depends on these separators."""
+        """Return the record as one line. `change_state` in ssh/functions/files.sh depends on these separators."""
         return json.dumps(encode(self), separators=(",", ":"))
 
     def closing_of(self, change_id: str) -> ClosedChange | None:

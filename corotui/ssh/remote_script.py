@@ -52,13 +52,18 @@ def read_script(package: str, name: str) -> str:
 
 @cache
 def _functions() -> Mapping[str, str]:
-    """Return the shell functions in functions.sh by name."""
-    return {match[1]: match[0] for match in _FUNCTION.finditer(read_script("corotui.ssh", "functions.sh"))}
+    """Return the shell functions in the folder `functions` by name."""
+    functions = {}
+    for path in files("corotui.ssh").joinpath("functions").iterdir():
+        if path.name.endswith(".sh"):
+            for match in _FUNCTION.finditer(read_script("corotui.ssh", f"functions/{path.name}")):
+                functions[match[1]] = match[0]
+    return functions
 
 
 @cache
 def with_functions(script: str) -> str:
-    """Prepend the functions from functions.sh that a script needs."""
+    """Prepend the shared shell functions that a script needs."""
     needed: dict[str, str] = {}
     texts = [script]  # grows during the loop, because a function may need other functions
     for text in texts:
@@ -91,7 +96,7 @@ class RemoteScript:
     """A script that runs as root on a node. It is sent through stdin, so `ps` shows only `sh -s` and the arguments."""
 
     body: str
-    """The POSIX sh source. It may use the functions in functions.sh."""
+    """The POSIX sh source. It may use the functions in the folder `functions`."""
     timeout: float = 30.0
     """Seconds allowed for the entire script."""
     limit: int = 1 << 20
@@ -174,7 +179,7 @@ Call it outside of pipelines. After a timeout, `daemon_log` and `resource_log` s
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
 """A script that prints recent log messages from and about corosync. Usage: `journal MS FORM [UNTIL]`.
 
-See `recent_log` in functions.sh.
+See `recent_log` in functions/daemons.sh.
 """
 
 

@@ -1,6 +1,6 @@
 """The state of pmxcfs, the Proxmox VE cluster file system that is mounted at /etc/pve, on one node.
 
-`pmxcfs_state` in ssh/functions.sh prints the lines that are parsed here.
+`pmxcfs_state` in ssh/functions/proxmox.sh prints the lines that are parsed here.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # Collects a node's facts in one round trip. POSIX sh, read-only. `section`, `limit`, `service_state` and `processes`
-# are defined in ssh/functions.sh. The arguments are the host names to resolve.
+# are defined in ssh/functions/. The arguments are the host names to resolve.
 
 ETC=/etc SYS=/sys
 # Programs and packages needed by the prerequisite checks.

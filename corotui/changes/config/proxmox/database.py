@@ -26,7 +26,7 @@ SAVE_DATABASE = (
     f"""sqlite3 -cmd '.timeout 10000' "file:{_DATABASE}?mode=ro&$access=1" ".backup $copy" && """
     """sqlite3 "$copy" 'pragma quick_check' | grep -qx ok"""
 )
-"""Copies the database while pmxcfs runs. `pmxcfs_contents` in ssh/functions.sh explains the kind of access."""
+"""Copies the database while pmxcfs runs. `pmxcfs_contents` in ssh/functions/proxmox.sh explains the kind of access."""
 
 
 def _joining(plan: Plan) -> list[str]:

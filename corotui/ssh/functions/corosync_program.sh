@@ -1,0 +1,45 @@
+# The calls of corosync's own program that start no daemon.
+
+# without_syslog SECONDS COMMAND...: run a command like `limit`, in a mount namespace that hides the syslog socket.
+# Before util-linux 2.27, unshare(1) leaves mounts shared with the host.
+without_syslog() {
+    local seconds hide
+    seconds=$1
+    hide='mount -n --make-rprivate / && { [ ! -e /dev/log ] || mount -n --bind /dev/null /dev/log; } && exec "$@"'
+    shift
+    limit "$seconds" unshare -m sh -c "$hide" sh "$@"
+}
+
+# can_hide_syslog: succeed if the node allows `without_syslog`.
+can_hide_syslog() { without_syslog 5 true </dev/null >/dev/null 2>&1; }
+
+# test_config SECONDS FILE HOW COROSYNC...: run `corosync -t` on FILE without writing to the node's logs, print its
+# messages on stdout and return its exit code. HOW is "option" if corosync has `-c` (3.x), or "variable" (2.x).
+#
+# The test logs like a daemon, and ends with "exiting normally" (exec/main.c). So it reads a copy of FILE that logs to
+# stderr instead of the log file, with the same line numbers. The copy goes through a pipe, as FILE may contain the key.
+# Parser errors go to syslog regardless of the configuration, so the test runs in a mount namespace that hides the syslog
+# socket. If the node does not allow that, the copy disables syslog, and only an error in FILE can still reach the log.
+test_config() {
+    local seconds file how runner no_syslog messages code tool_name
+    seconds=$1 file=$2 how=$3 runner=without_syslog no_syslog= code=0 tool_name=corosync
+    shift 3
+    case $how in
+    option) set -- "$@" -t -c /dev/stdin ;;
+    *) set -- env COROSYNC_MAIN_CONFIG_FILE=/dev/stdin "$@" -t ;;
+    esac
+    can_hide_syslog || runner=limit no_syslog=yes
+    messages=$(
+        {
+            LC_ALL=C sed -E -e 's/^([[:space:]]*to_(log)?file[[:space:]]*:[[:space:]]*)(yes|on)[[:space:]]*$/\1no/' \
+                -e 's/^([[:space:]]*to_syslog[[:space:]]*:[[:space:]]*)(yes|on)[[:space:]]*$/\1no/' \
+                -e 's/^([[:space:]]*to_stderr[[:space:]]*:[[:space:]]*)(no|off)[[:space:]]*$/\1yes/' "$file"
+            [ -z "$no_syslog" ] || printf '\nlogging {\n    to_syslog: no\n}\n'
+        } | $runner "$seconds" "$@" 2>&1
+    ) || code=$?
+    printf '%s\n' "$messages" | file=$file awk '{
+        at = index($0, "/dev/stdin")
+        print at ? substr($0, 1, at - 1) ENVIRON["file"] substr($0, at + length("/dev/stdin")) : $0
+    }'
+    return "$code"
+}

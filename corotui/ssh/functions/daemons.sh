@@ -1,0 +1,129 @@
+# The processes, units and journals of the cluster's daemons.
+
+# daemon_pids NAME: print the PIDs of this node's daemon NAME, one per line. Any user can give a process that name, so a
+# process only counts if it runs as root from an executable with that name (followed by "(deleted)" after an upgrade).
+# It must not be in a container, or be started only to print the version (-v) or test a file (-t). Without root
+# privileges, the owner, container and executable are not checked.
+daemon_pids() {
+    local process program
+    for process in $(grep -lsx "$1" "$PROC"/[0-9]*/comm); do
+        process=${process%/comm}
+        if [ -O / ]; then
+            [ -O "$process" ] && [ "$process/root/." -ef / ] || continue
+            program=$(readlink "$process/exe") && program=${program%" (deleted)"}
+            [ "${program##*/}" = "$1" ] || continue
+        fi
+        case $(tr '\0' ' ' <"$process/cmdline") in "" | *" -v "* | *" -t "*) ;; *) echo "${process##*/}" ;; esac
+    done 2>/dev/null
+}
+
+# while_running COMMAND...: run a command that uses corosync's query tools, and return its exit code. Unless the same
+# daemon is running before and after the command, print the reason and return 1. See `ask`.
+while_running() {
+    local running
+    running=$(daemon_pids corosync)
+    if [ -z "$running" ]; then
+        echo "corosync is not running as root" >&2
+        return 1
+    fi
+    "$@" </dev/null
+    set -- "$?"
+    if [ "$(daemon_pids corosync)" != "$running" ]; then
+        echo "corosync exited during the query" >&2
+        return 1
+    fi
+    return "$1"
+}
+
+# corosync_journal COMMAND...: run a journalctl command for the messages from corosync.service, from systemd about that
+# unit, and from a corosync that root started manually. Fields that start with _ are set by journald; all others are set
+# by the process that logs the message (systemd.journal-fields(7)).
+corosync_journal() {
+    "$@" _SYSTEMD_UNIT=corosync.service + UNIT=corosync.service _PID=1 + SYSLOG_IDENTIFIER=corosync _UID=0
+}
+
+# newest_first COUNT COMMAND...: run a journalctl command for its newest COUNT entries, and print them newest first.
+# Together with --since, -n alone selects the oldest entries in some versions of systemd, such as 252. Without --until,
+# -r -n skips the newest entries in others, such as 219 and 239 (systemd issue 1596). The clock may have been set back.
+newest_first() {
+    entry_count=$1
+    shift
+    case " $* " in *" --until="*) ;; *) set -- "$@" --until=+1d ;; esac
+    "$@" -r -n "$entry_count"
+}
+
+# newest_entries COUNT COMMAND...: the same entries, oldest first.
+newest_entries() { newest_first "$@" | tac; }
+
+# precise_form: print the output format of journalctl that has exact times. systemd 219 (RHEL 7) has no short-unix. Its
+# short-precise has no year and no zone, so run journalctl with TZ=UTC.
+precise_form() {
+    if journalctl -o short-unix --version >/dev/null 2>&1; then echo short-unix; else echo short-precise; fi
+}
+
+# recent_log MS FORM [UNTIL]: print the `corosync_journal` messages from MS to UNTIL milliseconds ago, formatted by
+# `journalctl -o FORM`. The times are relative because the node's clock may differ from the operator's. Without a
+# journal, print all corosync lines from syslog. `most_lines`, if set, limits the output to the newest journal lines.
+recent_log() {
+    if [ -d /run/systemd/system ]; then
+        ${most_lines:+newest_entries "$most_lines"} corosync_journal limit 8 journalctl -q --no-pager -o "$2" \
+            --since="-$1ms" --until="-${3:-0}ms"
+    else
+        grep -sh corosync /var/log/messages /var/log/syslog
+    fi
+}
+
+# service_state: print the systemd properties of the corosync service, and of Pacemaker if it has ever run. On SysV,
+# print the equivalent state in the same format.
+service_state() {
+    set -- corosync
+    [ ! -e /var/lib/pacemaker/cib/cib.xml ] || set -- corosync pacemaker
+    if [ -d /run/systemd/system ]; then
+        echo Manager=systemd
+        for link in /etc/rc3.d/S*corosync /etc/rc.d/rc3.d/S*corosync; do [ ! -e "$link" ] || echo StartLink=yes; done
+        limit 5 systemctl show "$@" -p LoadState -p ActiveState -p SubState -p UnitFileState -p Result -p ExecMainStatus \
+            -p MainPID -p Job -p FreezerState -p InactiveEnterTimestampMonotonic -p ActiveExitTimestampMonotonic
+        return
+    fi
+    ! command -v service >/dev/null 2>&1 && [ ! -d /etc/init.d ] || echo Manager=sysv
+    for name; do
+        load=not-found active=inactive enabled=disabled
+        [ ! -e "/etc/init.d/$name" ] || load=loaded
+        [ "$name" != corosync ] || [ -z "$corosync_pids" ] || active=active
+        for link in /etc/rc3.d/S*"$name" /etc/rc.d/rc3.d/S*"$name"; do [ ! -e "$link" ] || enabled=enabled; done
+        printf '%s\n' "LoadState=$load" "ActiveState=$active" "UnitFileState=$enabled" ""
+    done
+}
+
+# processes: print "NAME PID STATE PARENT since=UNIX-TIME policy=NUMBER in=UNIT COMMAND" for each corosync and
+# pacemakerd daemon, and set `pacemaker_pids`. UNIT is set for a corosync in its own mount namespace, which belongs to a
+# container and does not read the node's files. STATE is the letter from proc(5), or F if the control group is frozen
+# (which the kernel reports as S or D). Control characters are removed from COMMAND, because it could contain a newline.
+processes() {
+    up=0
+    read -r up _ <"$PROC/uptime"
+    pacemaker_pids=$(daemon_pids pacemakerd)
+    for pid in $corosync_pids $pacemaker_pids; do
+        unit=
+        if ! [ "$PROC/$pid/ns/mnt" -ef "$PROC/1/ns/mnt" ]; then
+            unit=$(sed -n 's#^.*:.*/##p' "$PROC/$pid/cgroup" | grep -m 1 .)
+        fi
+        read -r name <"$PROC/$pid/comm" && read -r line <"$PROC/$pid/stat" || continue
+        set -- ${line##*) } # drop the first two fields; see proc(5)
+        state=$1 waits=
+        read -r waits <"$PROC/$pid/wchan"
+        case $state/$waits in S/get_signal | S/*freezer* | D/*refrigerator | D/*poll*) state=F ;; esac
+        printf '%s %s %s %s since=%s policy=%s in=%s ' "$name" "$pid" "$state" "$2" \
+            $(($(date +%s) - ${up%%.*} + ${20:-0} / 100)) "${39}" "${unit#corosync.service}"
+        tr '\000-\037\177' ' ' <"$PROC/$pid/cmdline"
+        echo
+    done
+}
+
+# cib_settings: print the names and parameters in Pacemaker's stored configurations, for pacemaker/cib_secrets.py. A log
+# can contain an earlier password, and can be read while Pacemaker is stopped. Never log or store the output.
+cib_settings() {
+    limit 5 grep -hsE '<(nvpair|node|primitive|template|group|clone|master|bundle) ' \
+        /var/lib/pacemaker/cib/cib.xml /var/lib/pacemaker/cib/cib-*.raw |
+        awk '{ sub(/^ */, ""); sub(/^<nvpair id="[^"]*"/, "<nvpair") } !seen[$0]++' | head -c 1000000
+}
