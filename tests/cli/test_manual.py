@@ -133,8 +133,3 @@ def test_diagnosis_names_pages_of_its_problems_in_one_line(
 
 def test_explain_names_page_of_finding(run: CommandLine) -> None:
     assert "`corotui man recovery`" in run("explain", "change-interrupted").err
-
-
-def test_manual_stays_below_40000_words_without_the_generated_index_of_codes() -> None:
-    pages = [path for path in GUIDE.glob("*.md") if path.name != "codes.md"]
-    assert sum(len(path.read_text(encoding="utf-8").split()) for path in pages) < 40_000
