@@ -31,7 +31,7 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus, QueryProb
 # With 16 nodes, reading the statistics takes more CPU time than the rest of the script.
 SCRIPT = FramedScript(
     r"""
-section version limit 2 corosync -v
+section version program_version 2 corosync -v
 corosync_map
 links=
 statistics() {

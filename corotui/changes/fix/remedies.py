@@ -33,7 +33,7 @@ _VERIFY_LIMIT = 120.0  # seconds; the cluster forms in up to 40 s, then Pacemake
 _UNSTAGE_LIMIT = 15.0  # seconds
 _TEST_CONF = RemoteScript(
     """
-case $(corosync -v) in
+case $(program_version 5 corosync -v) in
 *"'3."*) test_config 50 "$1" option corosync ;;
 *"'2.4"*) test_config 50 "$1" variable corosync ;;
 esac

@@ -33,7 +33,7 @@ _VERSIONS = FramedScript(
     + r"""
 running() {
     set -- "$2" $(daemon_pids "$1")
-    [ -n "$2" ] && limit 5 "$PROC/$2/exe" "$1"
+    [ -n "$2" ] && program_version 5 "$PROC/$2/exe" "$1"
 }
 running_pacemaker() {
     running pacemakerd --features || limit 5 attrd_updater --query --name '#feature-set'
@@ -61,7 +61,7 @@ offers() {
     *) return 1 ;;
     esac
 }
-section installed limit 5 pacemakerd --features
+section installed program_version 5 pacemakerd --features
 section running running_pacemaker
 section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"

@@ -54,6 +54,7 @@ corosync=usr/sbin/corosync
 [ -f $corosync ] || not_run "the package could not be downloaded and unpacked ($(tail -n 1 errors))"
 libraries=$(find "$new" -name '*.so.*' -exec dirname {} + | sort -u | paste -s -d :)
 loader=$(find "$new" -type f -name 'ld-*.so.*')
+[ -n "$loader" ] || can_load $corosync || loader=
 output=$(LD_LIBRARY_PATH=$libraries $loader $corosync -v 2>&1 </dev/null)
 case $? in
     0) ;;

@@ -50,7 +50,7 @@ signature_rule() {
 version() {
     path=$(command -v corosync) || return
     echo "path $path"
-    limit 5 corosync -v 2>&1
+    program_version 5 corosync -v 2>&1
 }
 
 # Read one byte more than the size limit, so that an oversized file can be detected.

@@ -71,9 +71,11 @@ fi
 run_test() {{
   code=0 runner=without_syslog tool_name=$program
   can_hide_syslog || runner=limit
+  file=$1
+  if can_load "$program"; then set -- "$loader" "$loaded"; else set -- "$program"; fi
   case $how in
-  option) $runner "$seconds" "$program" -t -c "$1" ;;
-  variable) COROSYNC_MAIN_CONFIG_FILE=$1 && export COROSYNC_MAIN_CONFIG_FILE && $runner "$seconds" "$program" -t ;;
+  option) $runner "$seconds" "$@" -t -c "$file" ;;
+  variable) COROSYNC_MAIN_CONFIG_FILE=$file && export COROSYNC_MAIN_CONFIG_FILE && $runner "$seconds" "$@" -t ;;
   esac >&2 </dev/null || code=$?
   [ "$code" != 124 ] || exit 124
 }}

@@ -135,7 +135,7 @@ daemons() {
     local daemon path pid run state
     limit 5 systemctl show pacemaker -p LoadState -p ActiveState -p SubState -p Result -p ExecMainStatus -p NRestarts \
         -p ConditionResult -p ConditionTimestampMonotonic | sed 's/^/unit /'
-    limit 5 pacemakerd --features | sed -n 's/^Pacemaker \([^ ]*\).*/version \1/p'
+    program_version 5 pacemakerd --features | sed -n 's/^Pacemaker \([^ ]*\).*/version \1/p'
     for pid in $pacemaker_pids; do
         read -r state <"$PROC/$pid/stat" && read -r run _ <"$PROC/uptime" || continue
         set -- ${state##*) }
