@@ -40,10 +40,10 @@ FINDING_PAGES = {
     "distributions": "package-unavailable repository-disabled signed-packages-only",
     "pacemaker": "address-stays needs-registration "
     "node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
-    "causes": "service-not-listening service-port-closed service-probe-failed",
+    "causes": "no-carrier service-not-listening service-port-closed service-probe-failed",
     "quorum-device": "qdevice- qnetd-",
     "proxmox": "managed-by-proxmox pmxcfs- proxmox-",
-    "addresses": "address-gone",
+    "addresses": "address-gone other-addresses",
     "links": "links-share-interface single-link",
     "changes": "changed-on-nodes conf-differs conf-not-applied",
     "corosync-conf": "conf-",

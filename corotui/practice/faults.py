@@ -70,6 +70,8 @@ class Fault:
 
     $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER, $BMC and $PORTS are substituted.
     """
+    unplugged_nodes: NodeScope = NodeScope.NONE
+    """The nodes whose switch port on the last network is down, so that their interface has no carrier."""
     needs_bmc: bool = False
     """True if the fault can be injected only into a node that has a BMC."""
     needs_corosync: bool = True
@@ -275,6 +277,12 @@ grep -qsw $SPARE /etc/corosync/corosync.conf || ip address delete $SPARE/24 dev 
 ip address show dev eth0 | grep -q " $ADDRESS/" || ip address add $ADDRESS/24 broadcast + dev eth0
 ip route replace default via $GATEWAY
 """
+# This is what systemd-networkd does by default when an interface loses its carrier.
+DROP_ADDRESS = """\
+ip -4 -o address show dev $LAST | awk '{ print $4; exit }' >$KEEP/address
+ip -4 address flush dev $LAST
+"""
+RETURN_ADDRESS = "[ ! -s $KEEP/address ] || ip address replace $(cat $KEEP/address) broadcast + dev $LAST\n"
 TAKE_ADDRESS = "echo $PEER >$KEEP/taken\nip address add $PEER/32 dev eth0\n"
 # Use the saved address, because PEER refers to a different node if the cluster has grown since the injection.
 RELEASE_ADDRESS = "[ ! -e $KEEP/taken ] || ip address delete $(cat $KEEP/taken)/32 dev eth0 || true\n"
@@ -421,6 +429,24 @@ NETWORK_FAULTS = (
         "the node's interface to the last network is down, while the first network stays up",
         inject_steps=on_node("ip link set $LAST down"),
         heal_steps=on_node("ip link set $LAST up"),
+        needs_corosync=False,
+        needs_links=2,
+    ),
+    Fault(
+        "carrier-lost",
+        "the node's cable to the last network is pulled, and its network manager removes the address",
+        inject_steps=on_node(DROP_ADDRESS),
+        heal_steps=on_node(RETURN_ADDRESS),
+        unplugged_nodes=NodeScope.NODE,
+        needs_corosync=False,
+        needs_links=2,
+    ),
+    Fault(
+        "switch-dead",
+        "the switch of the last network is off, and every node's network manager removes the address",
+        inject_steps=on_all(DROP_ADDRESS),
+        heal_steps=on_all(RETURN_ADDRESS),
+        unplugged_nodes=NodeScope.ALL,
         needs_corosync=False,
         needs_links=2,
     ),

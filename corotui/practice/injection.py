@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from string import Template
+from typing import Literal
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand, ServiceManager
@@ -232,6 +233,7 @@ def _inject(record: InstanceRecord, fault: Fault, node: str) -> None:
     if fault.edited_files:
         for other in _nodes_in_scope(record, fault.edited_nodes, node):
             _run_script(record, other, faults.BACK_UP, _variables(record, fault, node))
+    _switch_ports(record, fault, node, "down")
     for step in fault.inject_steps:
         _run_step(record, step, fault, node)
     if fault.edited_files:
@@ -256,12 +258,18 @@ def _heal(record: InstanceRecord, fault: Fault, node: str, report: EventSink) ->
         for other in _nodes_in_scope(record, fault.edited_nodes, node):
             for path in lines_of(_run_script(record, other, faults.RESTORE, _variables(record, fault, node))):
                 report(Note(text=f"Not restoring {path}, because it was modified after the injection.", node=other))
+    _switch_ports(record, fault, node, "up")
     for step in fault.heal_steps:
         _run_step(record, step, fault, node)
     for other in sorted(_affected_nodes(fault, record, node)):
         _run_script(
             record, other, f'rm -rf "$KEEP"; rmdir {_BACKUP_DIR} 2>/dev/null || true', _variables(record, fault, node)
         )
+
+
+def _switch_ports(record: InstanceRecord, fault: Fault, node: str, state: Literal["up", "down"]) -> None:
+    for other in _nodes_in_scope(record, fault.unplugged_nodes, node):
+        run(["ip", "link", "set", record.resources_of(other).veths[-1], state])
 
 
 def _run_step(record: InstanceRecord, step: FaultStep, fault: Fault, node: str) -> None:

@@ -19,6 +19,8 @@ CAUSES = {
     "packet-loss-link": "packet-loss *",
     "packet-size": "path-mtu-small,settling *",
     "link-down": "interface-down node3",
+    "carrier-lost": "no-carrier node3",
+    "switch-dead": "no-carrier -",
     "queue-limited": "queue-drops node3",
     "interface-down": "node-unreachable node3",
     "mtu-differs": "mtu-differs *",

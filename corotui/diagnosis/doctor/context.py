@@ -297,6 +297,26 @@ def interfaces_of_links(context: DiagnosisContext, node: NodeEvidence) -> dict[i
     return {link: (holders[ip].name, ip) for link, ips in own.items() for ip in ips if ip in holders}
 
 
+def lost_addresses(context: DiagnosisContext, node: NodeEvidence) -> dict[int, IpAddress]:
+    """Return the node's address on each link for which none of its interfaces has one."""
+    present = addresses_of(node)
+    lost = {}
+    for link, ips in sorted(context.own_ips(node.name).items()):
+        if not ips or ips[0].is_loopback or any(ip in present for ip in ips):
+            continue
+        right = {*context.resolve(context.reference_addresses(node.name).get(link, ""), node.name)}
+        # If the node has its address from the reference configuration, its own file is wrong and nothing was lost.
+        if right.isdisjoint(present):
+            lost[link] = ips[0]
+    return lost
+
+
+def ssh_addresses(context: DiagnosisContext, node: NodeEvidence) -> set[IpAddress]:
+    """Return the addresses that cluster.toml has for the node's login, as far as the node has resolved them."""
+    hosts = [entry.host for entry in context.cluster.nodes if entry.name == node.name]
+    return {ip for host in hosts for ip in context.resolve(host, node.name)}
+
+
 def link_port(context: DiagnosisContext, link: int) -> int:
     """Return the UDP port of a link in the reference configuration."""
     return context.reference_summary.ports.get(link, BASE_PORT + link)

@@ -30,6 +30,7 @@ from corotui.diagnosis.doctor.causes import (
     health,
     host_network,
     instability,
+    interfaces,
     latency,
     logged_errors,
     network,
@@ -107,7 +108,8 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     _per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable),
     _per_node(_start_failure(start_reasons.LIBRARY), lambda node: node.reachable),
     _per_node(_start_failure(start_reasons.STATE), lambda node: node.reachable),
-    # Faults in the kernel's network state.
+    # Faults in the kernel's network state, from the bottom up.
+    interfaces.dead_interfaces,
     _per_node(host_network.netmask_wrong, lambda node: bool(node.processes)),
     _per_node(host_network.port_down, lambda node: bool(node.processes)),
     _per_node(host_network.address_unusable, lambda node: bool(node.processes)),

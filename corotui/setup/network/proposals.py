@@ -133,6 +133,20 @@ class NodesNetwork:
         """For each node, the lowest-level interfaces that carry its default route."""
         return {node: self.stacks[node].wires(default_interface(facts)) for node, facts in self.facts.items()}
 
+    def virtual_ip_signs(self, node: str, address: Address, *, is_in_subnet: bool) -> dict[str, bool]:
+        """Return each sign that an address is not the node's own, and whether it applies, strongest first.
+
+        `is_in_subnet` is False for a routed network, in which all addresses are /32 or /128.
+        """
+        cloud = self.facts[node].cloud
+        by_cloud = {ip for interface in (cloud.interfaces if cloud else ()) for ip in interface.secondary_addresses}
+        return {
+            "also present on another node": len(self.holders.get(address.ip, ())) > 1,
+            f"a /{address.prefix} address, typical of a virtual IP": address.is_single and is_in_subnet,
+            f"labelled {address.label}, typical of a virtual IP": bool(address.label),
+            "listed as secondary in the cloud metadata": address.ip in by_cloud,
+        }
+
     def rank_addresses(self, candidates: Sequence[Candidate]) -> list[tuple[Candidate, str]]:
         """Sort a node's addresses in one network, with the permanent address first and likely virtual IPs last.
 
@@ -140,8 +154,6 @@ class NodesNetwork:
         """
         node = candidates[0].end.node
         named = self._names[node]
-        cloud = self.facts[node].cloud
-        by_cloud = {ip for interface in (cloud.interfaces if cloud else ()) for ip in interface.secondary_addresses}
         any_named = any(candidate.address.ip in named for candidate in candidates)
         any_dynamic = any(candidate.address.dynamic for candidate in candidates)
         any_wide = any(not candidate.address.is_single for candidate in candidates)
@@ -158,10 +170,7 @@ class NodesNetwork:
             expected = any_dynamic and address.dynamic == (candidate.address.ip.version == 6)
             reasons = {
                 f"{candidate.interface.name} {fault}": fault,
-                "also present on another node": len(self.holders.get(candidate.address.ip, ())) > 1,
-                f"a /{address.prefix} address, typical of a virtual IP": address.is_single and any_wide,
-                f"labelled {address.label}, typical of a virtual IP": address.label,
-                "listed as secondary in the cloud metadata": candidate.address.ip in by_cloud,
+                **self.virtual_ip_signs(node, address, is_in_subnet=any_wide),
                 f"may be a virtual IP because the name {node} does not resolve to it": any_named
                 and candidate.address.ip not in named,
                 "autoconfigured from a router advertisement" if address.dynamic else "not assigned by DHCP": expected,

@@ -57,12 +57,16 @@ async def test_new_address_in_the_same_network_is_accepted_or_restored(nodes: No
     assert not restore.is_automatic
 
 
-async def test_renumbered_network_is_one_problem_with_one_fix(nodes: Nodes) -> None:
+async def test_renumbered_network_is_one_problem_whose_step_offers_one_fix(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
         node.change("facts", "addresses", "10.77.3.", "10.9.0.")
-    (finding,) = errors(await findings(nodes))
-    (remedy,) = finding.chosen_remedies
+    found = await findings(nodes)
+    (finding,) = errors(found)
+    (choice,) = [finding for finding in found if finding.chosen_remedies]
+    assert (finding.code, choice.code) == ("address-gone", "other-addresses")
+    assert "`corotui doctor --fix other-addresses`" in advice(finding)
+    (remedy,) = choice.chosen_remedies
     assert remedy.action == RollOut(tuple(NewAddress(f"node{number}", 0, f"10.9.0.{number}") for number in (1, 2, 3)))
 
 

@@ -127,6 +127,8 @@ class Site:
             if not all(name in self.moved for name in names):
                 return []
             return [re.sub(r"(.*)=ADDRESS", lambda found: f"{found[1]}={self.moved[found[1]]}", word) for word in words]
+        if words[-2:] == ["--fix", "other-addresses"]:
+            return [*words, "--yes"] if self.moved else []
         if words[1:3] == ["member", "remove"]:
             return [*words, "--yes"] if self.gone.intersection(words) else []
         return [*words, "--yes"] if words[1] in ("apply", "pull", "recover") else []

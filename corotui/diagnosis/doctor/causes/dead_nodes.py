@@ -9,6 +9,7 @@ from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, 
 from corotui.cluster.phrasing import format_list
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.causes.data import lost_primaries
+from corotui.diagnosis.doctor.causes.interfaces import is_lost_with_interface
 from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.evidence import NodeEvidence
@@ -195,6 +196,8 @@ def _is_renumbered(context: DiagnosisContext) -> bool:
         configured = [parse_address(text) for text in context.own_addresses(node.name).values()]
         if None in configured or not addresses_of(node).keys().isdisjoint(configured):
             return False
+        if any(is_lost_with_interface(context, node, link) for link in context.own_addresses(node.name)):
+            return False  # a node that dies takes the carrier of a direct cable with it
     return bool(reachable)
 
 

@@ -152,13 +152,13 @@ def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
         upper = stack.by_name[top]
         if upper.enabled is False or not (stack.under(top) or upper.kind in ("bridge", "bond", "team")):
             continue
-        faults = _port_faults(node, stack, top)
-        if _passes_traffic(stack, top, faults):
+        faults = port_faults(node, stack, top)
+        if passes_traffic(stack, top, faults):
             continue
         if faults:
             name, fault = next(iter(faults.items()))
             what = f"{name} on {node.name} {fault}, so {top} ({stack.describe(top)}) cannot carry link {link}."
-            remedy = _port_remedy(node, stack.by_name[name])
+            remedy = port_remedy(node, stack.by_name[name])
         else:
             what = f"{top} on {node.name} has no port to the network, so it cannot carry link {link}."
             manual = f"Attach the network card with `ip link set dev INTERFACE master {quote(top)}`. {_PERSIST}"
@@ -171,10 +171,11 @@ def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
             place=top,
             evidence=(*evidence, Evidence(f"{top} is a {stack.describe(top)}", node.name, "ip -d link")),
             remedies=(remedy,),
+            links=(link,),
         )
 
 
-def _port_faults(node: NodeEvidence, stack: InterfaceStack, top: str) -> dict[str, str]:
+def port_faults(node: NodeEvidence, stack: InterfaceStack, top: str) -> dict[str, str]:
     """Describe the fault of each interface below `top` that passes no traffic, lowest first."""
     faults: dict[str, str] = {}
     for name in reversed(stack.layers(top)[1:]):
@@ -188,7 +189,7 @@ def _port_faults(node: NodeEvidence, stack: InterfaceStack, top: str) -> dict[st
     return faults
 
 
-def _passes_traffic(stack: InterfaceStack, top: str, faults: dict[str, str]) -> bool:
+def passes_traffic(stack: InterfaceStack, top: str, faults: dict[str, str]) -> bool:
     """True if a network card can be reached from `top` through interfaces that have no fault."""
     reached = [top]
     for name in reached:  # grows during the loop
@@ -196,7 +197,8 @@ def _passes_traffic(stack: InterfaceStack, top: str, faults: dict[str, str]) -> 
     return not stack.wires(top).isdisjoint(reached)
 
 
-def _port_remedy(node: NodeEvidence, port: Interface) -> Remedy:
+def port_remedy(node: NodeEvidence, port: Interface) -> Remedy:
+    """Return the remedy for an interface that passes no traffic. Only a disabled one has an automatic remedy."""
     if port.enabled is False:
         return Remedy(
             f"bring up {port.name} on {node.name}",
@@ -213,8 +215,8 @@ def bond_degraded(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     """`bond-degraded`: a member of a bond under a link has failed, and another member carries the traffic."""
     stack = stack_of(node.facts)
     for link, (top, _) in interfaces_of_links(context, node).items():
-        faults = _port_faults(node, stack, top)
-        for name, fault in faults.items() if _passes_traffic(stack, top, faults) else ():
+        faults = port_faults(node, stack, top)
+        for name, fault in faults.items() if passes_traffic(stack, top, faults) else ():
             bond = stack.by_name.get(stack.by_name[name].master)
             if bond is not None and bond.kind in ("bond", "team"):
                 yield Finding(
@@ -223,7 +225,7 @@ def bond_degraded(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
                     f"{name} on {node.name} {fault}, so {bond.name} carries link {link} without this member.",
                     place=name,
                     evidence=(Evidence(f"{name} {fault}", node.name, "ip -d link"),),
-                    remedies=(_port_remedy(node, stack.by_name[name]),),
+                    remedies=(port_remedy(node, stack.by_name[name]),),
                 )
 
 

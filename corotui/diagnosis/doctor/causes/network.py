@@ -12,8 +12,15 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
-from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE, has_moved
-from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
+from corotui.diagnosis.doctor.causes.interfaces import is_lost_with_interface, unplugged_interfaces
+from corotui.diagnosis.doctor.causes.readdressed import ADDRESS_GONE, has_moved, is_own_address, unplugged_advice
+from corotui.diagnosis.doctor.context import (
+    DiagnosisContext,
+    addresses_of,
+    interfaces_of_links,
+    link_port,
+    lost_addresses,
+)
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.network_state import RouteResult
 from corotui.diagnosis.doctor.remedies import is_being_added
@@ -59,14 +66,11 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
     """
     if is_being_added(context, node):
         return  # the node's own file is outdated
-    present = addresses_of(node)
     links = context.own_addresses(node.name)
-    for link, written in sorted(links.items()):
-        ip = parse_address(written)
-        right = {*context.resolve(context.reference_addresses(node.name).get(link, ""), node.name)}
-        # If the node has its address from the reference configuration, its own file is wrong and nothing was lost.
-        is_lost = ip is not None and ip not in present and (ip in right or right.isdisjoint(present))
-        if ip is None or ip.is_loopback or not is_lost or has_moved(context, node.name, link):
+    for link, ip in lost_addresses(context, node).items():
+        if parse_address(links[link]) is None:
+            continue  # the checks of names report this
+        if is_lost_with_interface(context, node, link) or has_moved(context, node.name, link):
             continue
         evidence = [
             Evidence(f"{ip} is the node's address on link {link}", node.name, "corosync.conf"),
@@ -115,7 +119,10 @@ def _restore_address(context: DiagnosisContext, node: NodeEvidence, ip: IpAddres
     matching = [candidate for candidate in node.facts.interfaces if near and candidate.name == near[0][0]]
     if not matching or instead or _holder(context, ip):
         missing_interface = near[0][0] if near and not matching else ""
-        manual = _address_instructions(node, ip, missing_interface, instead)
+        own = [other for other in instead if is_own_address(context, node, other)]
+        manual = _address_instructions(node, ip, missing_interface, own)
+        if not matching:
+            manual = f"{unplugged_advice(unplugged_interfaces(node, ip))}{manual}"
         return Remedy(f"restore {ip} on {node.name}", node.name, manual=manual)
     interface = matching[0].name
     written = f"{ip}/{near[0][1].prefix}"
@@ -130,7 +137,7 @@ def _restore_address(context: DiagnosisContext, node: NodeEvidence, ip: IpAddres
 
 
 def _address_instructions(node: NodeEvidence, ip: IpAddress, missing_interface: str, instead: list[IpAddress]) -> str:
-    """Return manual steps to restore a node's missing address. `instead` lists its other addresses in that subnet."""
+    """Return manual steps to restore a node's missing address. `instead` lists its own addresses in that subnet."""
     new = f"the node's new address ({instead[0]})" if instead else "the node's new address"
     steps = (
         f"Assign {ip} to {node.name} again. Alternatively, put {new} in the cluster directory's corosync.conf "
