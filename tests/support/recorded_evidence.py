@@ -63,6 +63,8 @@ class RecordedNode(FakeShell):
         """What the files of each database show."""
         self.hung_tool = ""
         """A tool that timed out in the facts script."""
+        self.hung_sections = ("packages",)
+        """The sections in which `hung_tool` timed out."""
         self.seconds_ahead = 0.0
         """The offset of the node's clock."""
         self.full_size = ""
@@ -103,8 +105,8 @@ class RecordedNode(FakeShell):
             now = f"{time.time() + self.seconds_ahead:.9f}"  # prevents clock skew in slow tests
             self.facts |= {"begin": now, "end": now}
             text = "".join(f"{mark} begin {name}\n{body}\n{mark} end {name}\n" for name, body in self.facts.items())
-            if self.hung_tool:
-                text += f"{mark} begin slow\n{mark} hung {self.hung_tool} 5\n{mark} end slow\n"
+            for name in self.hung_sections if self.hung_tool else ():
+                text += f"{mark} begin {name}\n{mark} hung {self.hung_tool} 5\n{mark} end {name}\n"
         else:
             sections: Sections = getattr(self, which)
             if which == "ring" and self.scripts.count("ring") > 1:

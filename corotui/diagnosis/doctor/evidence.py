@@ -28,6 +28,11 @@ from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.replication.stored import StoredData, UnreadData
 
+_OPTIONAL_SECTIONS = frozenset(
+    {"links", "names", "firewalld", "ufw", "nftables", "iptables", "ip6tables", "synchronised", "managers", "cloud"}
+)
+"""The facts whose tools wait for a daemon, a lock or a server. One timeout there says nothing about the node's load."""
+
 
 @dataclass(frozen=True, slots=True)
 class ConfTest:
@@ -195,6 +200,9 @@ class NodeEvidence:
     @property
     def is_slow(self) -> bool:
         """True if commands unrelated to corosync also timed out, so a timeout does not prove that corosync is hung."""
+        sections = self.facts.hung_sections
+        if len(sections) == 1 and sections[0] in _OPTIONAL_SECTIONS:
+            return False
         return bool(self.facts.hung) and not self.is_frozen
 
     @property

@@ -14,6 +14,7 @@ from corotui.diagnosis.doctor.traffic import other_nodes
 from corotui.patterns import regex
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet, read_rules, read_tables
 from corotui.stack.facts.interface_stack import stack_of
+from corotui.stack.facts.model import NodeFacts
 
 _NAT_CHAIN = regex(r"type nat hook (\w+) [^\n]*\n(.*?)\n\t\}", re.DOTALL)
 _NAT_RULE = regex(r'(.*?)(?:\b(?:snat|dnat|masquerade|redirect)\b|xt target "?(?:[SD]NAT|MASQUERADE)).*')
@@ -120,7 +121,16 @@ def _whole_node(node: NodeEvidence) -> Iterator[tuple[str, str]]:
         yield "corosync.service sets IPAddressDeny", "systemctl cat corosync"
     if node.has_ipsec:
         yield "the node has outbound IPsec policies", "ip xfrm policy"
-    lacks_nft = "iptables" in facts.commands and "nft" not in facts.commands and not facts.firewalls
-    if not facts.root or facts.hung or lacks_nft or not all(firewall.is_whole for firewall in facts.firewalls):
+    if not facts.root or facts.hung or _needs_nft(facts) or not all(firewall.is_whole for firewall in facts.firewalls):
         yield "the firewall rules could not be read completely", "nft list ruleset"
     yield from ((text, "ssh") for text in node.hung)
+
+
+def _needs_nft(facts: NodeFacts) -> bool:
+    """Return True if the node may have rules that only the missing `nft` program would show."""
+    if "nft" in facts.commands:
+        return False
+    firewalls = {firewall.tool: firewall for firewall in facts.firewalls}
+    if "firewalld" in firewalls and firewalls["firewalld"].active:
+        return True  # firewalld writes its own table through libnftables
+    return "iptables" in facts.commands and "iptables" not in firewalls and facts.iptables_backend != "legacy"

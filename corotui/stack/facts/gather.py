@@ -85,6 +85,7 @@ def parse_facts(
             text("begin"), text("end"), sent=sent, received=received, synchronised=text("synchronised")
         ),
         firewalls=machine.parse_firewalls(texts),
+        iptables_backend=text("iptables-backend").strip(),
         ports=machine.parse_ports(text("ports"), {str(process.pid) for process in running}),
         disks=disks,
         cloud=parse_cloud(text("cloud")),
@@ -187,7 +188,8 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
         texts = {name: section.text for name, section in sections.items()}
         facts = parse_facts(shell.node, texts, names=to_resolve, sent=sent, received=received)
         hung, left_out = describe_limits(sections)
-        facts = replace(facts, hung=hung, left_out=(*left_out, *facts.left_out))
+        hung_sections = tuple(name for name, section in sections.items() if section.timed_out)
+        facts = replace(facts, hung=hung, hung_sections=hung_sections, left_out=(*left_out, *facts.left_out))
         if isinstance(shell, LocalShell) and sys.platform == "linux":  # netifaces is installed only on Linux
             from corotui.stack.facts.local_interfaces import with_local_interfaces
 

@@ -417,8 +417,12 @@ class NodeFacts:
     """The output of the facts script that could not be parsed, sanitized and keyed by section name."""
     hung: tuple[str, ...] = ()
     """One message for each tool that timed out. The output of these tools is missing from the facts."""
+    hung_sections: tuple[str, ...] = ()
+    """The sections of the facts script in which a tool timed out."""
     left_out: tuple[str, ...] = ()
     """One message for each output that exceeded the size limit and was truncated."""
+    iptables_backend: str = ""
+    """Where the `iptables` program keeps its rules: "nf_tables", "legacy", or "" if unknown or not installed."""
     signature_rule: str = ""
     """The setting that makes the package manager reject unsigned files, or ""."""
     package_checks: tuple[PackageCheck, ...] | None = None

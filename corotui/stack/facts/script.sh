@@ -120,7 +120,16 @@ ports() {
     [ -z "$users" ] || limit 2 getent passwd $users | sed 's/^/user /'
 }
 
-firewalld() { limit 6 firewall-cmd --state 2>&1 && limit 6 firewall-cmd --list-all-zones; }
+# Since firewalld 2.3.4, firewall-cmd waits 10 s for a daemon that is not running, so look for the process first. With
+# hidepid, a user other than root sees neither that process nor process 1.
+firewalld() {
+    have firewall-cmd || return 127
+    if [ -r "$PROC/1/comm" ] && ! grep -qsx firewalld "$PROC"/[0-9]*/comm; then
+        echo "not running"
+        return 0
+    fi
+    limit 6 firewall-cmd --state 2>&1 && limit 6 firewall-cmd --list-all-zones
+}
 
 # rules COMMAND...: print the command's output, up to the size limit, and its exit code.
 rules() {
@@ -129,10 +138,22 @@ rules() {
 
 nftables() { ! have nft || rules nft list ruleset; }
 
-# filter_table NAMES TOOL: print the filter table, the only one that is evaluated. Skip it if it is not loaded, because
-# querying it would load it.
+# Versions before 1.8 name no backend, and have only the legacy one.
+iptables_backend() {
+    backend=
+    have iptables || return 0
+    found=$(limit 5 iptables -V) || return
+    case $found in *nf_tables*) backend=nf_tables ;; *) backend=legacy ;; esac
+    echo "$backend"
+}
+
+# filter_table NAMES TOOL: print the filter table, the only one that is evaluated. With the legacy backend, skip it if it
+# is not loaded, because querying it would load it. A query of the nftables backend creates no table. That backend is
+# needed only without nft, which lists the same rules.
 filter_table() {
-    [ -e "$PROC/net/$1" ] && grep -qx filter "$PROC/net/$1" || return
+    if [ "$backend" != nf_tables ] || have nft; then
+        [ -e "$PROC/net/$1" ] && grep -qx filter "$PROC/net/$1" || return
+    fi
     echo "# $2"
     rules "$2-save" -t filter
 }
@@ -338,6 +359,7 @@ section ports ports
 section firewalld firewalld
 section ufw limit 6 ufw status verbose
 section nftables nftables
+section iptables-backend iptables_backend
 section iptables filter_table ip_tables_names iptables
 section ip6tables filter_table ip6_tables_names ip6tables
 section synchronised synchronised

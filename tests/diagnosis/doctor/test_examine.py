@@ -409,6 +409,20 @@ async def test_overloaded_node_is_reported_as_slow_rather_than_hung(nodes: Nodes
     assert (finding.code, finding.node, finding.severity) == ("node-slow", "node3", Severity.WARNING)
 
 
+@pytest.mark.parametrize(
+    ("sections", "is_slow"), [(("firewalld",), False), (("firewalld", "ufw"), True), (("packages",), True)]
+)
+async def test_one_hung_optional_tool_neither_makes_node_slow_nor_cancels_its_survey(
+    nodes: Nodes, sections: tuple[str, ...], is_slow: bool
+) -> None:
+    remove_from_ring(nodes)
+    overload(nodes["node3"])
+    nodes["node3"].hung_sections = sections
+    found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
+    assert found.findings[0].code == ("node-slow" if is_slow else "daemon-hung")
+    assert ("survey" in nodes["node3"].scripts) is not is_slow
+
+
 def overload(node: RecordedNode) -> None:
     """Make all commands on the node time out."""
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):

@@ -16,6 +16,7 @@ from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import split_sections
 from corotui.stack.facts import gather
 from corotui.stack.facts.gather import gather_all, gather_facts
+from corotui.stack.facts.machine import parse_firewalls
 from corotui.stack.facts.model import from_json, to_json
 from tests.support.facts_builder import facts, interface
 from tests.support.fake_proc import fake_proc
@@ -114,6 +115,42 @@ async def test_large_iptables_output_does_not_truncate_ip6tables(minimal_path: P
     assert found["ip6tables"] == "# ip6tables\n-t filter\n# rc 0"
     (proc / "net" / "ip_tables_names").write_text("nat\n")
     assert (await run_script(minimal_path, ("PROC=/proc", f"PROC={proc}")))["iptables"] == ""
+
+
+@pytest.mark.parametrize(
+    ("version", "has_nft", "backend", "is_read"),
+    [
+        ("v1.8.11 (nf_tables)", False, "nf_tables", True),
+        ("v1.8.11 (nf_tables)", True, "nf_tables", False),
+        ("v1.8.11 (legacy)", False, "legacy", False),
+        ("v1.4.21", False, "legacy", False),
+    ],
+)
+async def test_unlisted_filter_table_is_read_only_from_nftables_backend_without_nft(
+    minimal_path: Path, tmp_path: Path, version: str, has_nft: bool, backend: str, is_read: bool
+) -> None:
+    program(minimal_path, "iptables", f'echo "iptables {version}"')
+    for tool in ("iptables-save", "ip6tables-save", *(["nft"] if has_nft else [])):
+        program(minimal_path, tool, "echo rules")
+    found = await run_script(minimal_path, ("PROC=/proc", f"PROC={fake_proc(tmp_path)}"))
+    assert found["iptables-backend"].strip() == backend
+    assert ("rules" in found["iptables"], "rules" in found["ip6tables"]) == (is_read, is_read)
+
+
+@pytest.mark.parametrize(
+    ("processes", "is_called"), [(["systemd"], False), (["systemd", "firewalld"], True), ([], True)]
+)
+async def test_firewall_cmd_is_skipped_only_if_daemon_is_known_to_be_stopped(
+    minimal_path: Path, tmp_path: Path, processes: list[str], is_called: bool
+) -> None:
+    """No process is visible to an ordinary user under hidepid."""
+    proc = fake_proc(tmp_path)
+    for pid, name in enumerate(processes, 1):
+        (proc / str(pid)).mkdir(exist_ok=True)
+        (proc / str(pid) / "comm").write_text(f"{name}\n")
+    program(minimal_path, "firewall-cmd", "echo running")
+    found = await run_script(minimal_path, ("PROC=/proc", f"PROC={proc}"))
+    assert [(firewall.tool, firewall.active) for firewall in parse_firewalls(found)] == [("firewalld", is_called)]
 
 
 async def test_program_reading_stdin_does_not_consume_script(minimal_path: Path) -> None:
