@@ -58,13 +58,22 @@ read_log() {
         select_log -e ': State transition ' -e ': Initiating ' -e ': Result of ' --line-buffered -H --label=log
 }
 
+# line_buffered TOOL...: replace this shell with a tool that prints each line immediately. The stdbuf of uutils 0.8 leaves
+# an empty directory in TMPDIR for each call. It is removed before the tool starts, because `end_all` allows no cleanup.
+line_buffered() {
+    if [ -n "$has_gnu_stdbuf" ] || ! scratch=$(mktemp -d); then
+        exec stdbuf -oL "$@"
+    fi
+    exec env TMPDIR="$scratch" stdbuf -oL sh -c 'rmdir "$TMPDIR"/.tmp* "$TMPDIR"; unset TMPDIR; exec "$@"' sh "$@"
+}
+
 # corosync-quorumtool exits if the daemon exits or rejects it. corosync-cmapctl would keep running and hold a
 # connection, so it is killed here.
 follow_quorum() {
-    stdbuf -oL corosync-cmapctl -t config.reload_in_progress <&9 2>/dev/null 9>&- &
+    line_buffered corosync-cmapctl -t config.reload_in_progress <&9 2>/dev/null 9>&- &
     reloads=$!
-    stdbuf -oL corosync-cmapctl -m stats -t stats.srp.time_since_token_last_received <&9 2>/dev/null 9>&- &
-    stdbuf -oL corosync-quorumtool -m -i 2>/dev/null 9>&-
+    line_buffered corosync-cmapctl -m stats -t stats.srp.time_since_token_last_received <&9 2>/dev/null 9>&- &
+    (line_buffered corosync-quorumtool -m -i) 2>/dev/null 9>&-
     kill "$reloads" "$!" 2>/dev/null
     echo ended
 }
@@ -201,6 +210,7 @@ for tool in stdbuf corosync-quorumtool corosync-cmapctl; do
         exit 0
     fi
 done
+case $(stdbuf --version 2>/dev/null </dev/null) in *GNU*) has_gnu_stdbuf=yes ;; *) has_gnu_stdbuf= ;; esac
 : | {
     exec 8<>/proc/self/fd/0
     : | {

@@ -111,6 +111,30 @@ async def first_with(updates: AsyncIterator[NodeReport], key: str, value: str) -
     return await anext(report async for report in updates if report.stats[key] == value)
 
 
+UUTILS_STDBUF = """#!/bin/sh
+[ "$1" != --version ] || exec echo "stdbuf (uutils coreutils) 0.8.0"
+mktemp -d -t .tmpXXXXXX >>"$NEWS.made"
+shift
+exec "$@"
+"""
+"""Like the stdbuf of uutils 0.8, this creates a temporary directory and then replaces itself (stdbuf.rs)."""
+
+
+async def test_stdbuf_of_uutils_leaves_no_directory(
+    quorum_pipe: Path, fetched: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "stdbuf").write_text(UUTILS_STDBUF)
+    (tmp_path / "stdbuf").chmod(0o755)
+    (tmp_path / "tmp").mkdir()
+    monkeypatch.setenv("TMPDIR", str(tmp_path / "tmp"))
+    made = tmp_path / "news.made"
+    made.touch()
+    async with reports() as updates:
+        while len(made.read_text().split()) < 3 or any((tmp_path / "tmp").iterdir()):
+            await anext(updates)
+    await wait_until_gone(str(quorum_pipe))
+
+
 async def test_quorum_change_triggers_status_query_and_stream_script_cleans_up(
     quorum_pipe: Path, fetched: list[str]
 ) -> None:
