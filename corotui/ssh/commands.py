@@ -170,8 +170,21 @@ class CommandRun:
 
     @property
     def prompt(self) -> bytes:
-        """The prompt that sudo prints when it needs a password."""
-        return f"{self.token}-password".encode()
+        """The prompt for sudo, which replaces %p with the user whose password it needs.
+
+        That user is root if sudoers has `targetpw`, as on SLES, or `rootpw` (sudoers(5)).
+        """
+        return f"{self.token}-password:%p:".encode()
+
+    def take_prompt(self) -> str | None:
+        """Remove the output up to the end of sudo's next prompt, and return the user in it. None if there is none."""
+        pattern = re.escape(self.prompt).replace(b"%p", rb"([^:\n]{0,256})")
+        match = re.search(pattern, self.startup_output)
+        if match is None:
+            return None
+        user = one_line(bytes(match[1]))
+        del self.startup_output[: match.end()]
+        return user
 
     @property
     def public_stdout(self) -> bytes:
@@ -212,7 +225,7 @@ class CommandReporter:
                 run=self._run,
                 script=script,
                 purpose=purpose,
-                merge_key=hashlib.blake2b(text, digest_size=8).hexdigest(),
+                merge_key=hashlib.sha256(text).hexdigest()[:16],
             )
         )
 
@@ -535,38 +548,39 @@ class CommandShell(ABC):
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
         total = 0
+        owner = self.user
         async with AsyncExitStack() as stack:
             stack.callback(answers.clear)
             while not (match := begun.search(command.startup_output)):
-                while command.prompt in command.startup_output:
-                    del command.startup_output[: command.startup_output.index(command.prompt) + len(command.prompt)]
+                while (named := command.take_prompt()) is not None:
+                    owner = self.user if named in ("", "%p") else named  # a replacement for sudo may not know %p
                     if command.may_prompt and not answers:
                         # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
                         with paused(command.clock):
                             await stack.enter_async_context(self._sudo_turns.turn(self.user))
-                            await stack.enter_async_context(self._prompts.sudo_trial(self.node, self.user))
-                    await self._answer_sudo(command, process, answers)
+                            await stack.enter_async_context(self._prompts.sudo_trial(self.node, owner))
+                    await self._answer_sudo(command, process, owner, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
                 if not chunk or total > MAX_OUTPUT:
-                    raise await self._rejection_error(command, process, answers)
+                    raise await self._rejection_error(command, process, owner, answers)
                 command.startup_output += chunk
                 del command.startup_output[:-CHUNK]
             command.groups = {int(match[1]), int(match[2])}
             command.keep(command.err, bytes(command.startup_output[match.end() :]))
             if answers:
-                self._prompts.sudo_accepted(self.node, self.user, answers[-1])
+                self._prompts.sudo_accepted(self.node, owner, answers[-1])
 
-    async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
-        """Send a password to sudo. Raises AuthenticationError if no password is available."""
+    async def _answer_sudo(self, command: CommandRun, process: Process, owner: str, answers: list[Secret]) -> None:
+        """Send the password of `owner` to sudo. Raises AuthenticationError if no password is available."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
-                self.node, self.user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
+                self.node, owner, login=self.user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
             )
         if answer is None:
             problem = "the password was wrong" if answers else "no password was given"
             raise AuthenticationError(
-                f"sudo requires the password of {self.user}, but {problem}",
+                f"sudo requires the password of {owner}, but {problem}",
                 node=self.node,
                 stage="sudo",
                 next_step=f"Try again with the correct password, or allow passwordless sudo for {self.user}. sudo "
@@ -577,7 +591,9 @@ class CommandShell(ABC):
         with answer.line() as line:
             await process.write(line)
 
-    async def _rejection_error(self, command: CommandRun, process: Process, answers: list[Secret]) -> CorotuiError:
+    async def _rejection_error(
+        self, command: CommandRun, process: Process, owner: str, answers: list[Secret]
+    ) -> CorotuiError:
         """Return the error for a command that the login shell or sudo refused to run.
 
         Wait briefly for the login shell or sudo to exit first.
@@ -590,13 +606,16 @@ class CommandShell(ABC):
         except ConnectionError as error:
             return connection_lost(self.node, error)
         if answers:
-            self._prompts.sudo_refused(self.node, self.user, answers[-1])
+            self._prompts.sudo_refused(self.node, owner, answers[-1])
         elif command.startup_output.strip() and not _SUDO_REFUSAL.search(bounded_text(bytes(command.startup_output))):
             return self._login_error(command)
-        return self._start_error(command)
+        return self._start_error(command, owner)
 
-    def _start_error(self, command: CommandRun) -> CorotuiError:
-        """Return the error for a command that did not start, including the output of the login shell or sudo."""
+    def _start_error(self, command: CommandRun, owner: str = "") -> CorotuiError:
+        """Return the error for a command that did not start, including the output of the login shell or sudo.
+
+        `owner` is the user whose password sudo needs, if known.
+        """
         if not (command.privileged and self._sudo and command.process is not None):
             return self._login_error(command)
         # sudo prints its reason first and may then quote the entire command.
@@ -613,8 +632,8 @@ class CommandShell(ABC):
             next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
         else:
             next_step = (
-                f"Check the password. sudoers must allow `sh`, as with `{self.user} ALL=(root) /bin/sh`. If sudo "
-                f"demands a terminal, {terminal}. Alternatively, log in as root."
+                f"Check the password of {owner or self.user}. sudoers must allow `sh`, as with `{self.user} "
+                f"ALL=(root) /bin/sh`. If sudo demands a terminal, {terminal}. Alternatively, log in as root."
             )
         what = f"sudo refused to run `sh` for {self.user}: {output}"
         return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)

@@ -56,6 +56,7 @@ class LoginClient(asyncssh.SSHClient):
         self._batches: AsyncIterator[Sequence[asyncssh.SSHKeyPair]] | None = None
         self._last_password: Secret | None = None
         self._password_tries = 0
+        self._awaits_question = False
         self._methods: list[str] = []
         self._up = False
         self._is_trusted = False
@@ -170,12 +171,18 @@ class LoginClient(asyncssh.SSHClient):
         return answers[0] if answers else None
 
     def kbdint_auth_requested(self) -> str | None:
-        return "" if self._password_tries < PASSWORD_TRIES else None
+        # Without PAM, sshd offers this method but fails it without a question. Each attempt counts for MaxAuthTries.
+        if self._awaits_question or self._password_tries >= PASSWORD_TRIES:
+            return None
+        self._awaits_question = True
+        return ""
 
     async def kbdint_challenge_received(
         self, name: str, instructions: str, lang: str, prompts: Sequence[tuple[str, bool]]
     ) -> Sequence[str] | None:
         questions = [one_line(text, limit=200).strip().rstrip(":") for text, _ in prompts]
+        if questions:
+            self._awaits_question = False
         return await self._answer("keyboard-interactive", questions)
 
     async def _answer(self, method: str, questions: Sequence[str]) -> list[str] | None:

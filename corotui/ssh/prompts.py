@@ -357,10 +357,11 @@ class CachedPrompts:
         self._sudo_accepted = {key for key in self._sudo_accepted if key[0] != node}
 
     async def sudo_password(
-        self, node: str, user: str, *, wrong: Secret | None, may_prompt: bool = True
+        self, node: str, user: str, *, wrong: Secret | None, may_prompt: bool = True, login: str = ""
     ) -> Secret | None:
-        """Return the sudo password, or None if the operator declines.
+        """Return the password of `user` for sudo, or None if the operator declines.
 
+        `login` is the user who runs sudo, if that is not `user`.
         A password entered for another node is used only if the operator allowed that. `wrong` is the last answer that
         sudo rejected. If `may_prompt` is False, only a cached password is returned.
         """
@@ -377,7 +378,7 @@ class CachedPrompts:
             self._sudo_accepted.discard(own)
             if not may_prompt:
                 return None
-            others = self._nodes_without_password(node, user, wrong)
+            others = self._nodes_without_password(node, login or user, user, wrong)
             answer = await self._prompter.sudo_password(node, user, others, is_retry=wrong is not None)
             if answer is None:
                 return None
@@ -405,19 +406,19 @@ class CachedPrompts:
         self._sudo[node, user] = password
         self._sudo_accepted.add((node, user))
 
-    def _nodes_without_password(self, node: str, user: str, wrong: Secret | None) -> list[str]:
-        """Return the other nodes that have the same login user and still need a sudo password.
+    def _nodes_without_password(self, node: str, login: str, user: str, wrong: Secret | None) -> list[str]:
+        """Return the other nodes that have the same login user and may still need the password of `user` for sudo.
 
         These nodes have no cached password, or only the password `wrong`, which sudo rejected on `node`.
         """
-        if self._sudo_users.get(node) != user:
+        if self._sudo_users.get(node) != login:
             return []
         return [
             other
-            for other, login in self._sudo_users.items()
-            if login == user
+            for other, other_login in self._sudo_users.items()
+            if other_login == login
             and other != node
-            and (other, user) not in self._sudo_accepted
+            and self._sudo_accepted.isdisjoint({(other, user), (other, login)})
             and self._sudo.get((other, user)) in (None, wrong)
         ]
 

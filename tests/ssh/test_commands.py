@@ -30,7 +30,8 @@ class FakeProcess(Process):
     def __init__(self, line: str, startup: bytes, answers: Sequence[bytes], *, hangs: bool) -> None:
         super().__init__(None, "out", "err")
         token = re.findall(r"corotui-[0-9a-f]{16}", line)[0].encode()
-        self._marks = {b"BEGUN": token + b"-begun 4711 4700\n", b"PROMPT": token + b"-password"}
+        self._marks = {b"BEGUN": token + b"-begun 4711 4700\n", b"PROMPT": token + b"-password:eva:"}
+        self._marks[b"ROOTPW"] = token + b"-password:root:"
         self._output = token + b"-begun\nout"
         self._answers = list(answers)
         self._hangs = hangs
@@ -172,6 +173,20 @@ async def test_wrong_sudo_password_reaches_one_node_only() -> None:
         prompts.register_sudo(node.node, "eva")
     await asyncio.gather(*(node.run("true", privileged=True) for node in nodes))
     assert [b"".join(node.processes[0].written) for node in nodes] == [b"typo\nright\n", b"right\n", b"right\n"]
+
+
+async def test_password_of_root_is_requested_as_such_and_sent_only_to_a_sudo_that_asks_for_it() -> None:
+    operator = Operator(sudo_passwords=["of root", "of eva"])
+    prompts = CachedPrompts(operator)
+    nodes = [Node(b"ROOTPW", b"BEGUN"), Node(b"ROOTPW", b"BEGUN"), Node(b"PROMPT", b"BEGUN")]
+    for number, node in enumerate(nodes):
+        node.node = f"n{number}"
+        node._prompts = prompts
+        prompts.register_sudo(node.node, "eva")
+    for node in (*nodes, *nodes):
+        await node.run("true", privileged=True)
+    assert operator.asked == [("sudo", "n0", "root", "n1", "n2"), ("sudo", "n2", "eva", "n0", "n1")]
+    assert [node.processes[-1].written[0] for node in nodes] == [b"of root\n", b"of root\n", b"of eva\n"]
 
 
 async def test_rejected_sudo_password_is_not_reused() -> None:

@@ -422,3 +422,16 @@ async def test_local_error_on_one_address_does_not_hide_refusal_from_another_add
     monkeypatch.setattr(loop, "sock_connect", fail_second_address, raising=False)
     with pytest.raises(NodeUnreachableError, match=f"db1 refused .* port {port}"):
         await factory.shell(Node("a", "db1", Ssh(port=port)))
+
+
+async def test_password_is_tried_if_keyboard_interactive_asks_nothing(
+    factory: ConnectionFactory, tmp_path: Path
+) -> None:
+    """These are OpenSSH's own defaults: both methods are offered, and PAM is off."""
+    options = "PasswordAuthentication yes\nKbdInteractiveAuthentication yes\nPubkeyAuthentication no"
+    operator = Operator()
+    with running(Sshd(tmp_path / "defaults", options)) as server:
+        factory.know(server.known())
+        with pytest.raises(AuthenticationError):
+            await factory.shell(server.node(), operator)
+    assert [question[0] for question in operator.asked] == ["password"]
