@@ -18,6 +18,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import NoReturn
 
+from corotui.cluster.apt import APT_SETTINGS, apt_get_to_type
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import outgoing_text
 
@@ -152,10 +153,10 @@ def _install_packages(names: Sequence[str], *, yes: bool) -> None:
         _exit(4, f"apt-get is not available to install {words}. Install the equivalent packages, then try again.")
     sudo = [] if os.geteuid() == 0 else ["sudo"]
     if (sudo and shutil.which("sudo") is None) or not (yes or sys.stdin.isatty()):
-        _exit(4, f"Required packages are missing. Run as root: apt-get install {words}")
+        _exit(4, f"Required packages are missing. Run as root: {apt_get_to_type('install', *names)}")
     if not yes:
         _print_message(f"These system packages are required: {words}")
-        _print_message(f"  {' '.join([*sudo, 'apt-get install -y', words])}")
+        _print_message(f"  {' '.join([*sudo, apt_get_to_type('install', '-y', *names)])}")
         try:
             answer = input("Install them now? [y/N] ")
         except (EOFError, KeyboardInterrupt):
@@ -164,7 +165,7 @@ def _install_packages(names: Sequence[str], *, yes: bool) -> None:
         if answer.strip().lower() not in ("y", "yes"):
             _exit(4, "Nothing was installed.")
     # sudo does not pass on the environment, and a package's prompt would be invisible because the output is captured.
-    apt = [*sudo, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-o", "DPkg::Lock::Timeout=120"]
+    apt = [*sudo, "env", *APT_SETTINGS, "apt-get", "-q", "-o", "DPkg::Lock::Timeout=120"]
     _run([*apt, "update"], "Could not update the package lists")
     _run([*apt, "install", "-y", "--no-install-recommends", *names], f"Could not install {words}")
 

@@ -159,4 +159,5 @@ def test_apt_runs_noninteractively_under_sudo(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr("shutil.which", lambda name: f"/usr/bin/{name}")
     monkeypatch.setattr(bootstrap, "_run", lambda words, _: ran.append(list(words)))
     bootstrap._install_packages(["tmux"], yes=True)
-    assert [words[:4] for words in ran] == [["sudo", "env", "DEBIAN_FRONTEND=noninteractive", "apt-get"]] * 2
+    expected = ["sudo", "env", "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_SUSPEND=1", "apt-get"]
+    assert [words[:5] for words in ran] == [expected] * 2

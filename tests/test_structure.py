@@ -66,3 +66,11 @@ def test_only_the_engine_locks_nodes_and_begins_runs() -> None:
     """A change of the quorum device contains rollouts, and also locks the qnetd host."""
     expected = {"engine/change.py", "engine/record/recorder.py", "workflow/qdevice.py"}
     assert files_with(r"with lock_nodes\(|journal\.(begin|resume|take_over)\(") == expected
+
+
+def test_apt_gets_its_environment_from_one_definition() -> None:
+    """The definition suspends needrestart. The image of a practice node has no needrestart and runs no daemon."""
+    assert files_with("DEBIAN_FRONTEND") == {"cluster/apt.py", "practice/image.py"}
+    actions = "(install|remove|purge|-i)"
+    assert files_with(rf'command\("(apt-get|apt|dpkg)",.*"{actions}"') == set()
+    assert files_with(rf"\b(apt-get|apt|dpkg) (-[qy] )*{actions} ") == set()

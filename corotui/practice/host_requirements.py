@@ -6,6 +6,7 @@ import os
 import shutil
 from collections.abc import Callable
 
+from corotui.cluster.apt import APT_SETTINGS, apt_get_to_type
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.errors import RefusedError
 from corotui.practice import instances, processes
@@ -95,10 +96,11 @@ def ensure_requirements(*, confirm: Callable[[str], bool], bmc: bool = False, re
     ):
         raise RefusedError(
             f"Practice nodes need these packages: {names}.",
-            next_step=f"Install them with `apt-get install {names}`, or run the command again with --yes.",
+            next_step=f"Install them with `{apt_get_to_type('install', *packages)}`, or run the command again with "
+            "--yes.",
         )
     report(Note(text=f"Installing {names}."))
-    environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
+    environment = {**os.environ, **dict(setting.split("=") for setting in APT_SETTINGS)}
     install = ["apt-get", "-q", "-y", "--no-install-recommends", "install", *packages]
     with instances.lock("packages"):
         done = run(install, timeout=900, check=False, environment=environment)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from corotui.classes import dataclass
+from corotui.cluster.apt import APT_SETTINGS
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import bounded_text, lines_of, parse_int
 from corotui.errors import WorkError
@@ -101,7 +102,7 @@ flock -w 2 9 || exit 0
 # The space for the exit code is taken now, because the command may fill the disk.
 cat >"$script" && echo >"$status.new" && rm -f "$status" || exit 1
 echo "corotui started the command at $(date '+%F %T %Z')" >>"$log" || exit 1
-export COROTUI_NODE="$2" DEBIAN_FRONTEND=noninteractive
+export COROTUI_NODE="$2" {" ".join(APT_SETTINGS)}
 setsid systemd-run --quiet --scope sh -c '{_WRAPPER}' corotui-command "$script" "$status" </dev/null >>"$log" 2>&1 &
 # The end of this session must not find the process still in its process group.
 tries=0

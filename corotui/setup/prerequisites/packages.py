@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from corotui.cluster.apt import apt_get, apt_get_to_type
 from corotui.cluster.commands import ServiceManager, command, quote
 from corotui.setup.prerequisites.distributions import advice_for, apt_alternatives, usual_repository
 from corotui.setup.prerequisites.rpm_repositories import dnf, enable_repositories, with_repository
@@ -108,7 +109,7 @@ def install_command_to_type(facts: NodeFacts, package: str) -> str:
     """
     tool = facts.os.package_tool
     if tool == "apt":
-        return command("apt-get", "install", "--no-install-recommends", package)
+        return apt_get_to_type("install", "--no-install-recommends", package)
     if tool == "zypper":
         return command("zypper", "install", "--no-recommends", package)
     if tool not in ("dnf", "yum"):
@@ -155,4 +156,4 @@ def restore_library(facts: NodeFacts, library: str) -> tuple[str, ...]:
 def apt_install(packages: Sequence[str]) -> str:
     """Return the command that installs packages with apt, without prompts."""
     options = (*APT_FETCH_OPTIONS, "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-confold")
-    return "DEBIAN_FRONTEND=noninteractive " + command("apt-get", "-q", *options, "install", "-y", *packages)
+    return apt_get("-q", *options, "install", "-y", *packages)

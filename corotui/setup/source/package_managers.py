@@ -9,6 +9,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
+from corotui.cluster.apt import apt_get
 from corotui.cluster.commands import command, quote, restore_labels
 from corotui.setup.prerequisites.packages import update_apt, zypper
 from corotui.setup.prerequisites.rpm_repositories import (
@@ -55,9 +56,8 @@ class PackageManager(Protocol):
 class Apt:
     """apt and dpkg, for Debian and Ubuntu."""
 
-    _GET = (
-        "DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 "
-        "-o Dpkg::Options::=--force-confold"
+    _GET = apt_get(
+        "-q", "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Use-Pty=0", "-o", "Dpkg::Options::=--force-confold"
     )
 
     def list_installed(self) -> str:
