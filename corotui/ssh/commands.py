@@ -156,6 +156,8 @@ class CommandRun:
     """The command's process ID and process group ID. Empty until the command has started."""
     startup_output: bytearray = field(default_factory=bytearray)
     """What the login shell and sudo printed before the command started."""
+    password_owner: str = ""
+    """The user whose password sudo has asked for, or "" if it has not asked."""
     out: bytearray = field(default_factory=bytearray)
     """The command's stdout so far, up to `limit` bytes."""
     err: bytearray = field(default_factory=bytearray)
@@ -548,39 +550,43 @@ class CommandShell(ABC):
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
         total = 0
-        owner = self.user
         async with AsyncExitStack() as stack:
             stack.callback(answers.clear)
             while not (match := begun.search(command.startup_output)):
                 while (named := command.take_prompt()) is not None:
-                    owner = self.user if named in ("", "%p") else named  # a replacement for sudo may not know %p
+                    # A replacement for sudo may not know %p.
+                    command.password_owner = self.user if named in ("", "%p") else named
                     if command.may_prompt and not answers:
                         # If parallel commands all tried a mistyped password, pam_faillock would lock the account.
                         with paused(command.clock):
                             await stack.enter_async_context(self._sudo_turns.turn(self.user))
-                            await stack.enter_async_context(self._prompts.sudo_trial(self.node, owner))
-                    await self._answer_sudo(command, process, owner, answers)
+                            await stack.enter_async_context(self._prompts.sudo_trial(self.node, command.password_owner))
+                    await self._answer_sudo(command, process, answers)
                 chunk = await process.read(process.stderr)
                 total += len(chunk)
                 if not chunk or total > MAX_OUTPUT:
-                    raise await self._rejection_error(command, process, owner, answers)
+                    raise await self._rejection_error(command, process, answers)
                 command.startup_output += chunk
                 del command.startup_output[:-CHUNK]
             command.groups = {int(match[1]), int(match[2])}
             command.keep(command.err, bytes(command.startup_output[match.end() :]))
             if answers:
-                self._prompts.sudo_accepted(self.node, owner, answers[-1])
+                self._prompts.sudo_accepted(self.node, command.password_owner, answers[-1])
 
-    async def _answer_sudo(self, command: CommandRun, process: Process, owner: str, answers: list[Secret]) -> None:
-        """Send the password of `owner` to sudo. Raises AuthenticationError if no password is available."""
+    async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
+        """Send a password to sudo. Raises AuthenticationError if no password is available."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
-                self.node, owner, login=self.user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
+                self.node,
+                command.password_owner,
+                login=self.user,
+                wrong=answers[-1] if answers else None,
+                may_prompt=command.may_prompt,
             )
         if answer is None:
             problem = "the password was wrong" if answers else "no password was given"
             raise AuthenticationError(
-                f"sudo requires the password of {owner}, but {problem}",
+                f"sudo requires the password of {command.password_owner}, but {problem}",
                 node=self.node,
                 stage="sudo",
                 next_step=f"Try again with the correct password, or allow passwordless sudo for {self.user}. sudo "
@@ -591,9 +597,7 @@ class CommandShell(ABC):
         with answer.line() as line:
             await process.write(line)
 
-    async def _rejection_error(
-        self, command: CommandRun, process: Process, owner: str, answers: list[Secret]
-    ) -> CorotuiError:
+    async def _rejection_error(self, command: CommandRun, process: Process, answers: list[Secret]) -> CorotuiError:
         """Return the error for a command that the login shell or sudo refused to run.
 
         Wait briefly for the login shell or sudo to exit first.
@@ -606,16 +610,13 @@ class CommandShell(ABC):
         except ConnectionError as error:
             return connection_lost(self.node, error)
         if answers:
-            self._prompts.sudo_refused(self.node, owner, answers[-1])
+            self._prompts.sudo_refused(self.node, command.password_owner, answers[-1])
         elif command.startup_output.strip() and not _SUDO_REFUSAL.search(bounded_text(bytes(command.startup_output))):
             return self._login_error(command)
-        return self._start_error(command, owner)
+        return self._start_error(command)
 
-    def _start_error(self, command: CommandRun, owner: str = "") -> CorotuiError:
-        """Return the error for a command that did not start, including the output of the login shell or sudo.
-
-        `owner` is the user whose password sudo needs, if known.
-        """
+    def _start_error(self, command: CommandRun) -> CorotuiError:
+        """Return the error for a command that did not start, including the output of the login shell or sudo."""
         if not (command.privileged and self._sudo and command.process is not None):
             return self._login_error(command)
         # sudo prints its reason first and may then quote the entire command.
@@ -631,9 +632,10 @@ class CommandShell(ABC):
         if "must have a tty" in output:  # sudo runs with LC_ALL=C
             next_step = f"sudo demands a terminal, which corotui does not use. In sudoers, {terminal}."
         else:
+            whose = f" of {command.password_owner}" if command.password_owner else ""
             next_step = (
-                f"Check the password of {owner or self.user}. sudoers must allow `sh`, as with `{self.user} "
-                f"ALL=(root) /bin/sh`. If sudo demands a terminal, {terminal}. Alternatively, log in as root."
+                f"Check the password{whose}. sudoers must allow `sh`, as with `{self.user} ALL=(root) /bin/sh`. If "
+                f"sudo demands a terminal, {terminal}. Alternatively, log in as root."
             )
         what = f"sudo refused to run `sh` for {self.user}: {output}"
         return AuthenticationError(what, node=self.node, stage="sudo", next_step=next_step)
