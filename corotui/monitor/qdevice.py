@@ -254,7 +254,8 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
     keys = tools.parse_map(text("device-keys"))
     unit = daemons.service(text("device-unit"))
     reach = sections.get("device-reach", MISSING_SECTION)
-    failed = reach.exit_code not in (0, 127, None)
+    # Without these words, bash or timeout has failed before any connection was tried.
+    failed = reach.exit_code == 1 and ("/dev/tcp/" in reach.text or "no answer within" in reach.text)
     certificate = sections.get("device-certificate", MISSING_SECTION)
     model = keys.get("quorum.device.model", "")
     is_missing = bool(model) and unit.load == "not-found"  # the script then does not query systemd for the state

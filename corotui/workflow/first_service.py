@@ -63,7 +63,8 @@ def _is_in(facts: NodeFacts, network: IpNetwork) -> bool:
 
 def creation_lines(address: IpAddress, programs: Collection[str]) -> list[str]:
     """Return a command for root that creates the address with one of these programs. Each line fits 72 columns."""
-    guard = [f"! ping -c 1 -W 2 {address} &&"] if "ping" in programs else []
+    # Only exit code 1 means that nothing has answered. With any other, the address was not checked.
+    guard = [f"ping -c 1 -W 2 {address}; [ $? = 1 ] &&"] if "ping" in programs else []
     agent = f"{_NAME} ocf:heartbeat:IPaddr2 \\"
     if "pcs" in programs:
         return [*guard, f"pcs resource create {agent}", f"  ip={address} op monitor interval=10s"]

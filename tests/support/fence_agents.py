@@ -10,6 +10,7 @@ from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.power.devices import configured_devices
 from corotui.stack.power.matrix import PowerMatrix
 from corotui.stack.power.query import query_power
+from tests.support import pings
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 
 AGENT = "fence_mock"
@@ -52,7 +53,7 @@ class MockNodes:
             (root / node).mkdir()
             self.install(node)
             self.stub(node, "getent", "exit 0")
-            self.stub(node, "ping", "exit 0")
+            self.stub(node, "ping", f"echo '{pings.ANSWERED.format('bmc')}'")
             self.stub(node, "python3", "echo ECONNREFUSED")
             self.stub(node, "unshare", 'shift 5; exec "$@"')
 

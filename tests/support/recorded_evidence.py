@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -18,6 +19,7 @@ from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
+from tests.support.pings import ping_output
 from tests.support.stored_data import PLAIN_LAYOUT
 
 FOLDER = Path(__file__).parents[1] / "fixtures" / "doctor"
@@ -92,7 +94,7 @@ class RecordedNode(FakeShell):
             mark = mark_of(request.stdin)
             return Reply(f"{mark} begin layout\n{self.layout}\n{mark} end layout 0\n".encode())
         if request.command.startswith("sh -s ping"):
-            return Reply(self.pinged.encode())
+            return Reply(ping_output(shlex.split(request.command)[3:], self.pinged.split()))
         if request.command.startswith(("sh -s fence-", "sh -s logs", "sh -s ring-log", "sh -s activity")):
             return Reply(b"")
         if request.command.startswith("sh -s routes"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import subprocess
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 from ipaddress import ip_address
@@ -41,8 +42,16 @@ def test_empty_cluster_gets_a_command_with_an_address_of_its_subnet():
 @pytest.mark.parametrize("tool", ["pcs", "crm", "cibadmin"])
 def test_command_uses_an_installed_tool_and_fits_the_screen(tool):
     guard, *lines = creation_lines(ip_address("192.168.100.200"), ("ping", tool))
-    assert (guard.split()[1], lines[0].split()[0]) == ("ping", tool)
+    assert (guard.split()[0], lines[0].split()[0]) == ("ping", tool)
     assert max(map(len, lines)) <= 72
+
+
+@pytest.mark.parametrize("exit_code", [0, 1, 2, 127])
+def test_address_is_created_only_after_a_ping_without_an_answer(exit_code):
+    lines = creation_lines(ip_address("192.0.2.200"), ("ping", "pcs"))
+    script = "\n".join((f"ping() {{ return {exit_code}; }}; pcs() {{ echo created; }}", *lines))
+    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
+    assert bool(done.stdout) == (exit_code == 1)
 
 
 def test_move_is_offered_only_for_a_new_single_address_that_has_not_moved():

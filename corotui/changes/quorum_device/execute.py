@@ -290,8 +290,7 @@ _LIMIT = 60.0  # seconds for systemctl
 
 # Only bash can open a TCP connection without extra tools. Without bash, the vote check detects a blocked port later.
 _CHECK_PORT = """\
-command -v bash >/dev/null 2>&1 || exit 0
-timeout 5 bash -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2"
+timeout 5 bash -c 'exec 3<>"/dev/tcp/$1/$2" && echo connected' bash "$1" "$2"
 """
 
 
@@ -319,8 +318,9 @@ async def prepare(
         missing = name in plan.packages_missing
         if missing:
             await _install(shell, facts[name], DEVICE_PACKAGE)
-        await _check_port(shell, plan.host)
-        return f"{DEVICE_PACKAGE} installed, qnetd is reachable" if missing else "qnetd is reachable"
+        is_checked = await _check_port(shell, plan.host)
+        port = "qnetd is reachable" if is_checked else "qnetd's port was not checked (bash or timeout failed)"
+        return f"{DEVICE_PACKAGE} installed, {port}" if missing else port
 
     (await run.on_nodes(PREPARE, run.shells.by_node, prepare_node)).raise_all()
 
@@ -369,9 +369,10 @@ async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name:
     raise WorkError(f"The quorum device did not vote within {VOTE_LIMIT:g} s. {detail}", changed="")
 
 
-async def _check_port(shell: Shell, host: str) -> None:
+async def _check_port(shell: Shell, host: str) -> bool:
+    """Return whether a connection could be tried. Raises RefusedError if it has failed."""
     result = await shell.run(command("sh", "-c", _CHECK_PORT, "reach", host, str(QNETD_PORT)), timeout=20)
-    if not result.ok:
+    if result.exit_code == 124 or "/dev/tcp/" in result.error_text:
         reason = "timed out after 5 s" if result.exit_code == 124 else result.error_text.strip().rsplit(": ", 1)[-1]
         raise RefusedError(
             f"Cannot connect to TCP port {QNETD_PORT} on {host} ({reason}).",
@@ -380,6 +381,7 @@ async def _check_port(shell: Shell, host: str) -> None:
             next_step=f"Open the port on {host} with `firewall-cmd --permanent --add-port={QNETD_PORT}/tcp` and "
             f"`firewall-cmd --reload`, with `ufw allow {QNETD_PORT}/tcp`, or in the cloud security group.",
         )
+    return result.text.strip() == "connected"
 
 
 @dataclass(frozen=True, slots=True)

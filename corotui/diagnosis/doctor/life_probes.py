@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.reading import Unread
 from corotui.errors import AuthenticationError, CommandTimeoutError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor import qdevice
@@ -16,7 +17,6 @@ from corotui.monitor.model import NodeView
 from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.qnetd import QnetdReport
 from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
-from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.query import fetch_cib
@@ -24,6 +24,7 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.devices import configured_devices
 from corotui.stack.power.matrix import PowerState
+from corotui.stack.power.ping import PingResult, ping_from
 from corotui.stack.power.query import query_one_target
 from corotui.stack.replication.client import ReplicationPeers
 from corotui.stack.replication.query import query_connections
@@ -33,11 +34,6 @@ QnetdQuery = Callable[[str, str], Awaitable[QnetdReport]]
 
 _SSH_LIMIT = 20.0  # seconds; a silent connection counts as lost before that
 _LOCAL_PING_LIMIT = 1.5  # seconds
-_PING = RemoteScript(
-    'shift\nfor address; do ping -n -c 2 -w 3 -- "$address" >/dev/null 2>&1 && echo "$address" & done\nwait\n',
-    timeout=15.0,
-    name="ping",
-)
 
 
 async def probe_missing(
@@ -53,26 +49,25 @@ async def probe_missing(
     """
     askers = shells.for_nodes(name for name in shells.ok if name not in addresses)
     names = {name: name for name in addresses} | dict(pacemaker_names)
-    logins, answered, probes = await asyncio.gather(
+    logins, pings, probes = await asyncio.gather(
         on_nodes(shells.for_nodes(addresses), _try_ssh),
-        _ping(askers, [address for own in addresses.values() for address in own]),
+        _ping(askers, addresses),
         _probe_through_pacemaker(list(addresses), askers, names, state, power_limit),
     )
     tried = {name: error.address for name, error in logins.errors.items() if isinstance(error, NodeUnreachableError)}
     answers_here = dict(zip(tried, await asyncio.gather(*map(_answers_local_ping, tried.values())), strict=True))
-    for name, own in addresses.items():
+    for name in addresses:
         error = logins.errors.get(name)
         found = replace(
             probes[name],
             answers_ssh=name in logins.ok or isinstance(error, AuthenticationError | HostKeyError),
             refuses_ssh=isinstance(error, NodeUnreachableError) and error.is_refused,
         )
-        if answers_here.get(name):
-            probes[name] = replace(found, pinged_address=tried[name])
-        elif isinstance(answered, Unread):
+        answered = tried[name] if answers_here.get(name) else pings[name]
+        if isinstance(answered, Unread):
             probes[name] = replace(found, unread=(answered, *found.unread))
         else:
-            probes[name] = replace(found, pinged_address=next(filter(answered.__contains__, own), ""))
+            probes[name] = replace(found, pinged_address=answered)
     return probes
 
 
@@ -83,7 +78,10 @@ async def _try_ssh(shell: Shell) -> None:
 
 
 async def _answers_local_ping(address: str) -> bool:
-    """True if the SSH address answers this machine, whose path to the node may be the only one that works."""
+    """True if the SSH address answers this machine, whose path to the node may be the only one that works.
+
+    This only adds a sign of life. Silence is never concluded from it, so a failure needs no report.
+    """
     if not address:
         return False
     quiet = asyncio.subprocess.DEVNULL
@@ -105,15 +103,44 @@ async def _answers_local_ping(address: str) -> bool:
             await process.wait()
 
 
-async def _ping(askers: Shells, addresses: Sequence[str]) -> set[str] | Unread:
-    """Return the addresses that answer one of the nodes."""
-    if not addresses:
-        return set()
-    results = await on_nodes(askers, lambda shell: _PING.run(shell, *addresses))
-    finished = [result for result in results.ok.values() if result.ok]
-    if not finished:
+async def _ping(askers: Shells, addresses: Mapping[str, Sequence[str]]) -> dict[str, str | Unread]:
+    """Return, for each missing node, an address that answers one of the other nodes, or "" if it is silent."""
+    targets = [address for own in addresses.values() for address in own]
+    if not targets:
+        return dict.fromkeys(addresses, "")
+    answers = await on_nodes(askers, lambda shell: ping_from(shell, targets))
+    results = dict(answers.ok)
+    for name, error in answers.errors.items():
+        if not isinstance(error, NodeUnreachableError):  # such a node is missing itself
+            reason = "the query timed out" if isinstance(error, CommandTimeoutError) else "the query failed"
+            results[name] = dict.fromkeys(targets, Unread(reason))
+    return {name: _answering_address(own, results) for name, own in addresses.items()}
+
+
+def _answering_address(own: Sequence[str], results: Mapping[str, Mapping[str, PingResult | Unread]]) -> str | Unread:
+    """Any one path may be the only one that works, so a single failed ping leaves the node unread.
+
+    A path without a route cannot work, and does not count. That is usual if the dead node was at the other end of a
+    direct cable, whose address has gone with the carrier. But at least one ping must have been sent.
+    """
+    failures = []
+    is_sent = False
+    for asker, by_address in results.items():
+        for address in own:
+            result = by_address[address]
+            if result is PingResult.ANSWERED:
+                return address
+            if isinstance(result, Unread):
+                failures.append(Unread(f"{asker} could not ping {address} ({result.reason})"))
+            if result is PingResult.SILENT:
+                is_sent = True
+    if failures:
+        return failures[0]
+    if is_sent or not own:
+        return ""
+    if not results:
         return Unread("no node could send it a ping")
-    return {address for result in finished for address in result.text.split()}
+    return Unread(f"no node has a route to {format_list(own, most=3)}, so no ping could be sent")
 
 
 async def _probe_through_pacemaker(

@@ -70,5 +70,6 @@ section agent call_agent
 section secrets node_secrets
 [ -n "$host" ] || exit 0
 section resolve limit 8 getent ahosts "$host"
+export LC_ALL=C
 section ping limit 5 ping -c 1 -W 2 "$host"
 [ -z "$port" ] || section connect connect

@@ -93,7 +93,7 @@ def _path_reason(path: DevicePath, *, is_silent: bool) -> PowerReason:
         return PowerReason.UNREACHABLE
     if not is_silent:  # a firewall can drop both tests, and still pass the agent's packets
         return PowerReason.UNEXPLAINED
-    if not path.is_alive and path.connection:
+    if path.is_silent:
         return PowerReason.UNREACHABLE
     return PowerReason.TIMEOUT
 
@@ -105,7 +105,7 @@ def _observations(call: AgentCall, reply: AgentReply) -> tuple[str, ...]:
         sentences.append(f"The agent did not finish within {call.seconds} s.")
     if path.is_alive:
         sentences.append(f"A host responds at {call.host}.")
-    elif path.resolves and path.connection:
+    elif path.resolves and path.is_silent:
         sentences.append(f"No host responds at {call.host}.")
     return tuple(sentences)
 

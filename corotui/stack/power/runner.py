@@ -28,6 +28,7 @@ from corotui.ssh.remote_script import (
 from corotui.ssh.shell import Shell
 from corotui.stack.power.calls import READ_ONLY_ACTIONS, AgentCall
 from corotui.stack.power.metadata import AGENT_DIRECTORY, is_agent_name
+from corotui.stack.power.ping import PingResult, read_ping
 
 _SCRIPT = FramedScript(read_script("corotui.stack.power", "call.sh"), name="fence-query", limit=4 << 20)
 _SECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"  # noqa: S105 - a path
@@ -52,6 +53,11 @@ class DevicePath:
     def is_alive(self) -> bool:
         """True if a host responds at the address. A device that uses UDP refuses the TCP connection."""
         return bool(self.answers_ping) or self.connection in ("OPEN", "ECONNREFUSED")
+
+    @property
+    def is_silent(self) -> bool:
+        """True if both a ping and a connection were tried in vain. A device that uses UDP may ignore the connection."""
+        return self.answers_ping is False and bool(self.connection) and not self.is_alive
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,11 +138,18 @@ def _reply(call: AgentCall, sections: Mapping[str, OutputSection], seconds: floa
         lacks_secret=on_node.exit_code == 1,
         path=DevicePath(
             _outcome(sections, "resolve", failure=_NOT_FOUND),
-            _outcome(sections, "ping", failure=1),
+            _answers_ping(sections.get("ping", MISSING_SECTION)),
             one_line(text_of(sections, "connect").strip(), limit=20),
         ),
         seconds=seconds,
     )
+
+
+def _answers_ping(section: OutputSection) -> bool | None:
+    result = read_ping(section.exit_code, section.text)
+    if result in (PingResult.ANSWERED, PingResult.SILENT):
+        return result is PingResult.ANSWERED
+    return None
 
 
 def _outcome(sections: Mapping[str, OutputSection], name: str, *, failure: int) -> bool | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,8 +19,8 @@ from corotui.monitor.qnetd import QnetdClient, QnetdReport
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.matrix import PowerCell, PowerState
-from tests.support import cibs
-from tests.support.fake_shell import FakeShell, Reply, always
+from tests.support import cibs, pings
+from tests.support.fake_shell import FakeShell, Reply, Request, always
 from tests.support.isolation import isolated_path
 from tests.support.recorded_evidence import DANGEROUS_COMMANDS
 
@@ -91,24 +92,74 @@ def test_failed_query_is_not_silence(failure: dict) -> None:
     assert state_of(**failure) is LifeState.UNREAD
 
 
+UNANSWERED = Reply(pings.ping_output(["192.0.2.2"]))
+
+
 @pytest.mark.parametrize(
     ("ssh", "ping", "expected"),
     [
-        (SILENT, Reply(), LifeProbes()),
-        (FakeShell(always(b""), "node2"), Reply(), LifeProbes(answers_ssh=True)),
-        (AuthenticationError("denied", node="node2", stage="authenticate"), Reply(), LifeProbes(answers_ssh=True)),
+        (SILENT, UNANSWERED, LifeProbes()),
+        (FakeShell(always(b""), "node2"), UNANSWERED, LifeProbes(answers_ssh=True)),
+        (AuthenticationError("denied", node="node2", stage="authenticate"), UNANSWERED, LifeProbes(answers_ssh=True)),
         (
             NodeUnreachableError("", node="node2", stage="connect", is_refused=True),
-            Reply(),
+            UNANSWERED,
             LifeProbes(refuses_ssh=True),
         ),
-        (SILENT, Reply(b"192.0.2.2\n"), LifeProbes(pinged_address="192.0.2.2")),
-        (SILENT, Reply(exit_code=124), LifeProbes(unread=(Unread("no node could send it a ping"),))),
+        (SILENT, Reply(pings.ping_output(["192.0.2.2"], ["192.0.2.2"])), LifeProbes(pinged_address="192.0.2.2")),
     ],
 )
 async def test_probes_record_each_kind_of_answer(ssh, ping, expected) -> None:
     shells = Shells({"node1": FakeShell(lambda _: ping, "node1"), "node2": ssh})
     assert await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0) == {"node2": expected}
+
+
+async def state_after(addresses: list[str], *replies: Reply) -> LifeState:
+    """Return the state of node2 if each other node gives one of the replies to the ping script."""
+    askers = {f"asker{n}": FakeShell(lambda _, reply=reply: reply, f"asker{n}") for n, reply in enumerate(replies)}
+    probes = await probe_missing({"node2": addresses}, Shells({**askers, "node2": SILENT}), {}, None, 1.0)
+    return liveness_of("node2", 2, probes["node2"], Survivors([ALONE], 2)).state
+
+
+@pytest.mark.parametrize(
+    ("program", "state"),
+    [
+        (f"echo '{pings.SILENT}'; exit 1", LifeState.SILENT),
+        (f"echo '{pings.ANSWERED}'", LifeState.ALIVE),
+        ("echo '3 packets transmitted, 1 received, 66% packet loss'; exit 1", LifeState.ALIVE),
+        ("", LifeState.UNREAD),
+        ("exit 0", LifeState.UNREAD),
+        ("exit 1", LifeState.UNREAD),
+        ("echo 'ping: socket: Operation not permitted' >&2; exit 2", LifeState.UNREAD),
+        (f"echo '{pings.NO_ROUTE}' >&2; exit 2", LifeState.UNREAD),
+        ("kill -KILL $$", LifeState.UNREAD),
+    ],
+)
+async def test_only_a_ping_that_was_sent_is_silence(tmp_path: Path, program: str, state: LifeState) -> None:
+    if program:
+        (tmp_path / "ping").write_text(f"#!/bin/sh\n{program}\n")
+        (tmp_path / "ping").chmod(0o755)
+
+    def run(request: Request) -> Reply:
+        words = ["/bin/sh", *request.command.split()[1:]]
+        done = subprocess.run(words, input=request.stdin, env={"PATH": str(tmp_path)}, capture_output=True, check=True)
+        return Reply(done.stdout)
+
+    shells = Shells({"node1": FakeShell(run, "node1"), "node2": SILENT})
+    probes = await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0)
+    assert liveness_of("node2", 2, probes["node2"], Survivors([ALONE], 2)).state is state
+
+
+@pytest.mark.parametrize("failure", [Reply(), Reply(exit_code=124), Reply(b"192.0.2.2 127\n")])
+async def test_failed_ping_of_one_node_outweighs_silence_but_not_an_answer(failure: Reply) -> None:
+    answer = Reply(pings.ping_output(["192.0.2.2"], ["192.0.2.2"]))
+    assert await state_after(["192.0.2.2"], UNANSWERED, failure) is LifeState.UNREAD
+    assert await state_after(["192.0.2.2"], failure, answer) is LifeState.ALIVE
+
+
+async def test_link_without_a_route_does_not_count_if_another_link_was_pinged() -> None:
+    reply = Reply(f"198.51.100.2 2 {pings.NO_ROUTE}\n".encode() + pings.ping_output(["192.0.2.2"]))
+    assert await state_after(["198.51.100.2", "192.0.2.2"], reply) is LifeState.SILENT
 
 
 @pytest.mark.parametrize(
@@ -120,7 +171,7 @@ async def test_ssh_address_is_pinged_from_this_machine(tmp_path, monkeypatch, pi
         (tmp_path / "ping").chmod(0o755)
     monkeypatch.setenv("PATH", isolated_path(tmp_path))
     dropped = NodeUnreachableError("timed out", node="node2", stage="connect", address="192.0.2.9")
-    shells = Shells({"node1": FakeShell(lambda _: Reply(), "node1"), "node2": dropped})
+    shells = Shells({"node1": FakeShell(lambda _: UNANSWERED, "node1"), "node2": dropped})
     assert await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0) == {
         "node2": LifeProbes(pinged_address=address)
     }

@@ -16,6 +16,7 @@ from corotui.stack.power.devices import draft_device
 from corotui.stack.power.findings import power_findings
 from corotui.stack.power.matrix import PowerMatrix, PowerProblem, PowerReason, PowerState
 from corotui.stack.power.query import query_power
+from tests.support import pings
 from tests.support.cibs import ban, cib, device, pairs, primitive
 from tests.support.fence_agents import AGENT, METADATA, MockNodes
 
@@ -158,7 +159,11 @@ async def test_agent_for_one_machine_ignores_the_plug(nodes: MockNodes) -> None:
     ("stubs", "reason"),
     [
         ({"getent": "exit 2"}, PowerReason.UNRESOLVED),
-        ({"ping": "exit 1", "python3": "echo ETIMEDOUT"}, PowerReason.UNREACHABLE),
+        (
+            {"ping": f"echo '{pings.SILENT}'; exit 1", "python3": "echo ETIMEDOUT"},
+            PowerReason.UNREACHABLE,
+        ),
+        ({"ping": "exit 2", "python3": "echo ETIMEDOUT"}, PowerReason.TIMEOUT),
         ({}, PowerReason.TIMEOUT),
     ],
 )

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from tests.support.fake_shell import Reply
+from tests.support.pings import ping_output
 from tests.support.simulation import corosync, tools
 from tests.support.simulation.agents import MONITOR_CODES
 from tests.support.simulation.clock import EPOCH
@@ -281,7 +282,7 @@ class Queries:
         for node in self._cluster.nodes.values():
             if node.is_on and node.site == self._node.site:
                 answering += set(targets).intersection(addresses(node.number))
-        return Reply("\n".join(sorted(answering)).encode())
+        return Reply(ping_output(targets, answering))
 
     def evidence(self) -> Sections:
         """Simulated nodes have no logs, and no faults of the system."""

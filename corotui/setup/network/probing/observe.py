@@ -424,7 +424,7 @@ class SizeTrial:
 
 # Send three large packets and one small one, each from its own socket, because an ICMP rejection is delivered to the
 # socket that sent the packet. Kernels reject a burst of six packets, then one per second. `dd` writes each packet in a
-# single call. The first `shift` drops the script's name.
+# single call; if it does not report that, there is no result. The first `shift` drops the script's name.
 _SCRIPT = RemoteScript(
     r"""
 shift
@@ -433,7 +433,9 @@ bash -s -- "$@" <<'end'
 is_refused() { read -r -t "$2" -u "$1" _; [ $? -le 128 ]; }
 try() {
     exec 3<>"/dev/udp/$1/$2" 4<>"/dev/udp/$1/$2" 5<>"/dev/udp/$1/$2" 6<>"/dev/udp/$1/$2"
-    for large in 3 4 5; do dd if=/dev/zero bs="$3" count=1 >&$large; done
+    for large in 3 4 5; do
+        case $(LC_ALL=C dd if=/dev/zero bs="$3" count=1 2>&1 >&$large) in *"1+0 records out"*) ;; *) return ;; esac
+    done
     printf . >&6
     small=
     ! is_refused 6 1 || small=yes
