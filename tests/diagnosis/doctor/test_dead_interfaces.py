@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.case import Case, advise
 from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import NodeUnreachableError
 from corotui.ssh.fanout import Shells
-from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, findings, no_sleep
+from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, findings, no_sleep, with_two_links
 
 Nodes = dict[str, RecordedNode]
 FLAGS = {
@@ -88,6 +88,23 @@ async def test_no_carrier_on_one_node_explains_its_missing_address(nodes: Nodes,
     problem = await problem_of(nodes)
     assert (problem.code, problem.node, problem.place, problem.certain) == ("no-carrier", "node3", "eth0", True)
     assert problem.chosen_remedies == ()
+
+
+@pytest.mark.parametrize(("unplugged", "blamed"), [(["node2"], "node2"), (["node1", "node2", "node3"], None)])
+async def test_second_link_without_a_carrier_is_a_warning(
+    nodes: Nodes, unplugged: list[str], blamed: str | None
+) -> None:
+    with_two_links(nodes)
+    for name, node in nodes.items():
+        second = port("eth1", "unplugged") if name in unplugged else port("eth1", "up", "10.78.3.{n}/24")
+        plug(node, port("eth0", "up", LINK), second, *UNUSED)
+        for peer in nodes.keys() - {name}:
+            if {name, peer} & {*unplugged}:
+                key = f"node{peer[-1]}.link1.connected (u8) = "
+                node.change("ring", "stats", f"{key}1", f"{key}0")
+    found = await findings(nodes, conf=conf_of(nodes["node1"]))
+    assert (found[0].code, found[0].node, found[0].severity) == ("no-carrier", blamed, Severity.WARNING)
+    assert {"address-gone", "link-down", "silent-drop"}.isdisjoint(finding.code for finding in found)
 
 
 async def test_other_network_is_an_uncertain_choice_and_never_the_next_step(nodes: Nodes) -> None:

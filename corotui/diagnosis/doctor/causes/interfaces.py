@@ -27,7 +27,7 @@ from corotui.diagnosis.doctor.context import (
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.remedies import is_being_added
 from corotui.diagnosis.doctor.traffic import link_severity
-from corotui.stack.facts.interface_stack import is_tunnel, stack_of
+from corotui.stack.facts.interface_stack import InterfaceStack, is_tunnel, stack_of
 from corotui.stack.facts.model import Interface, IpAddress
 
 _NO_CARRIER = "no-carrier"
@@ -106,7 +106,7 @@ def _dead_ends(context: DiagnosisContext, node: NodeEvidence) -> Iterator[_DeadE
         return  # the node's own file is outdated
     stack = stack_of(node.facts)
     for link, (name, _) in interfaces_of_links(context, node).items():
-        if _is_dead(node, stack.by_name[name]):
+        if _is_dead(node, stack, stack.by_name[name]):
             yield _DeadEnd(node, link, (stack.by_name[name],))
     for link, ip in lost_addresses(context, node).items():
         suspects, is_identified = _suspects(context, node, link, ip)
@@ -114,9 +114,8 @@ def _dead_ends(context: DiagnosisContext, node: NodeEvidence) -> Iterator[_DeadE
             yield _DeadEnd(node, link, tuple(suspects), ip, is_identified)
 
 
-def _is_dead(node: NodeEvidence, interface: Interface) -> bool:
+def _is_dead(node: NodeEvidence, stack: InterfaceStack, interface: Interface) -> bool:
     """A bridge keeps its carrier while a guest is attached, so the interfaces below count too."""
-    stack = stack_of(node.facts)
     if not stack.wires(interface.name):
         return False
     if interface.enabled is False or interface.carrier is False:
@@ -133,7 +132,7 @@ def _dead_without_address(node: NodeEvidence, ip: IpAddress) -> list[Interface]:
     for interface in node.facts.interfaces:
         master = stack.by_name.get(interface.master)
         is_port = master is not None and master.kind != "vrf"
-        if not is_port and not _has_other_network(interface, ip) and _is_dead(node, interface):
+        if not is_port and not _has_other_network(interface, ip) and _is_dead(node, stack, interface):
             found.append(interface)
     return found
 
@@ -163,9 +162,9 @@ def _suspects(context: DiagnosisContext, node: NodeEvidence, link: int, ip: IpAd
     has_counters = any(interface.carrier_changes for interface in node.facts.interfaces)
     suspects = []
     for interface in dead:
-        was_used = interface.carrier_changes >= _HAD_CARRIER
         if is_tunnel(interface):
             continue
+        was_used = interface.carrier_changes >= _HAD_CARRIER
         is_unplugged = interface.enabled and (was_used or not has_counters)
         # A disabled interface with another name than on the peers was rather renamed.
         if is_unplugged or (was_used and not usual):
