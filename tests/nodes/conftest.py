@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from functools import cache
 from unittest.mock import patch
 
@@ -11,8 +11,27 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape, host_requirements, image
+from tests.support.nodes.attached_monitor import attached_monitor
 from tests.support.nodes.practice_factory import PracticeFactory, clear_after_killed_runs, lighten, shared_cluster
 from tests.support.nodes.ring_setup import form_ring, has_own_conf, members
+
+_WITHOUT_MONITOR = {
+    "test_budgets.py": "counts the processes on the node",
+    "test_console.py": "the console is a monitor",
+    "test_ring.py": "tests the monitor itself",
+    "test_stability.py": "changes nothing",
+    "test_why.py": "changes nothing",
+}
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+    """Run each core test with a monitor attached to the cluster of its fixtures, which must not disturb a change."""
+    clusters = [value for value in item.funcargs.values() if isinstance(value, PracticeCluster)]
+    if not clusters or item.get_closest_marker("core") is None or item.path.name in _WITHOUT_MONITOR:
+        return (yield)
+    with attached_monitor(clusters[0]):
+        return (yield)
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -14,6 +14,7 @@ from corotui.changes.failover_test.faults import firewall_rules
 from corotui.changes.failover_test.model import BlockedPorts
 from corotui.practice import PracticeCluster, Shape
 from tests.support.fault_causes import BMC_CAUSES
+from tests.support.nodes.attached_monitor import attached_monitor
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.failover import add_bmcs, cases_of, doctor_codes, failover_test, final_refusals, leftovers
 from tests.support.nodes.postgresql import output_of, wait_until
@@ -73,9 +74,10 @@ def test_fencing_is_set_up_and_proven_without_exposing_the_password(tmp_path: Pa
         assert corotui("apply", practice.directory, "--yes").returncode == 0
         wait_until(lambda: output_of(practice, "node1", "crm_mon -1 | grep -c Started") == "2", "the resources")
         assert refusal_codes(practice, "--case", "fence") == ["predicted-to-fail"]
-        add_bmcs(practice)
-        check_recovery_after_kill(practice)
-        check_isolation(practice, tmp_path / "audit.html")
+        with attached_monitor(practice):
+            add_bmcs(practice)
+            check_recovery_after_kill(practice)
+            check_isolation(practice, tmp_path / "audit.html")
 
         practice_clusters.inject("bmc-password-changed", "node2", name=name)
         assert refusal_codes(practice, "--case", "fence") == ["fence-credentials"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 
 from corotui.classes import dataclass
@@ -12,12 +13,13 @@ from corotui.conf.constants import CONF_DIR, CONF_PATH
 from corotui.diagnosis.resets import query as stack_query
 from corotui.diagnosis.resets.model import NodeStack
 from corotui.engine.nodes.node_plan import STARTS, STOPS, NodePlan, ServiceAction
+from corotui.engine.nodes.started import StartResult, StartWithoutEffectError, wait_for_answer
 from corotui.errors import CorotuiError, WorkError
 from corotui.monitor import tools
 from corotui.monitor.commands import HAS_REJOINED, RELOAD
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
-from corotui.ssh.shell import Shell
+from corotui.ssh.shell import CommandResult, Shell
 from corotui.stack.facts import daemons
 from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.logs.kinds import LogKind
@@ -60,14 +62,20 @@ if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacem
 _START_PACEMAKER = RemoteScript(
     f"""\
 {JOURNAL_RESPONDS}
-if [ -d /run/systemd/system ]; then systemctl start pacemaker; else service pacemaker start; fi </dev/null >&2 || {{
+not_started() {{
   now=$(date +%s)
   ! journal_responds || daemon_log $((now - 60)) $((now + 2)) pacemaker pacemakerd
   exit 1
 }}
-i=0
+if [ -d /run/systemd/system ]; then systemctl start pacemaker; else service pacemaker start; fi </dev/null >&2 ||
+  not_started
+i=0 has_run=
 while [ $i -lt "$1" ]; do
-  if [ -n "$(daemon_pids pacemakerd)" ] && {HAS_REJOINED}; then exit 0; fi
+  if [ -n "$(daemon_pids pacemakerd)" ]; then
+    has_run=yes
+    if {HAS_REJOINED}; then exit 0; fi
+  fi
+  [ -n "$has_run" ] || [ $i -lt 10 ] || not_started
   sleep 1
   i=$((i + 1))
 done
@@ -77,7 +85,7 @@ exit 2
 )
 """Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout.
 
-If the start fails, it prints Pacemaker's log of the last minute and exits with 1.
+If the start fails, or no pacemakerd appears within 10 s, it prints the log of the last minute and exits with 1.
 """
 
 
@@ -181,6 +189,8 @@ async def start_pacemaker(node: NodePlan, shell: Shell) -> None:
 
 LIMIT = 120.0
 """The timeout for starting or restarting corosync, in seconds. systemd's own timeout is 90 s."""
+_INIT_SCRIPT_TRIES = 4
+"""How often an init script is run while it reports success and starts nothing. `started.py` has the reason."""
 RELOAD_LIMIT = 20.0
 """The timeout for a reload and for all daemons to apply the new values, in seconds."""
 _TRY_AGAIN = "CS_ERR_TRY_AGAIN"
@@ -248,7 +258,7 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
     """Stop, start or restart corosync as planned, on a node whose Pacemaker is stopped.
 
     Packages are replaced while it is stopped. Returns a description of the result. Raises WorkError if corosync does
-    not start or stop, and the errors of `Shell.run`.
+    not stop, or does not answer after its start, and the errors of `Shell.run`.
     """
     action = node.service_action
     manager = node.service_manager
@@ -272,19 +282,39 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
             return "stopped corosync"
         return "corosync is already running" if node.adds_pacemaker else ""
     await _reset_failed(node, shell)
-    if manager is ServiceManager.SYSTEMD and node.release is not None and node.release.grammar == 1:
-        # The unit of an init script stays active after its daemon has died, and a start would then do nothing.
-        action = ServiceAction.RESTART
-    line = manager.command("start" if action is ServiceAction.START else "restart")
-    result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
-    if not result.ok:
-        # systemctl only prints a pointer to the log, which `recent_log` reads instead.
-        raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
-    if manager is ServiceManager.SYSTEMD:
-        await shell.run(START_DEVICE, privileged=True, timeout=60)
+    await _start(node, shell, is_restart=action is ServiceAction.RESTART)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
     return "restarted corosync" if node.rejoins else "started corosync"
+
+
+async def _start(node: NodePlan, shell: Shell, *, is_restart: bool) -> None:
+    """Start or restart corosync, and wait until it answers. Raises WorkError if it does not."""
+    manager = node.service_manager
+    has_systemd = manager is ServiceManager.SYSTEMD
+    has_init_script = not has_systemd or (node.release is not None and node.release.grammar == 1)
+    # The unit of an init script stays active after its daemon has died, and a start would then do nothing.
+    line = manager.command("restart" if is_restart or (has_systemd and has_init_script) else "start")
+    # A rollback is verified by the daemon's settings. It is complete if the failed change has left the old daemon.
+    restarted_at = time.monotonic() if is_restart and not node.is_rollback else None
+    for _ in range(_INIT_SCRIPT_TRIES if has_init_script else 1):
+        result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
+        if not result.ok:
+            raise WorkError(_describe_failed_start(line, result), node=shell.node, changed="")
+        if has_systemd:
+            await shell.run(START_DEVICE, privileged=True, timeout=60)
+        state = await wait_for_answer(shell, restarted_at)
+        if state is not StartResult.NOT_RUNNING:
+            break
+    if state is not StartResult.ANSWERS:
+        raise StartWithoutEffectError(state, line, node=shell.node)
+
+
+def _describe_failed_start(line: str, result: CommandResult) -> str:
+    what = f"corosync did not start (`{line}` returned {result.exit_code})"
+    # If the daemon itself has failed, systemctl only prints a pointer to the log, which `recent_log` reads instead.
+    errors = [text for text in lines_of(result.error_text) if text and not text.startswith(("Job for ", "See "))]
+    return f'{what}. The error was "{excerpt(errors[0].rstrip(". "), 200)}"' if errors else what
 
 
 async def _kill(node: NodePlan, shell: Shell) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from corotui.changes.config.execute import resources
 from corotui.changes.reboot import job
-from corotui.engine.nodes import service
+from corotui.engine.nodes import service, started
 from corotui.errors import NodeUnreachableError
 from tests.support.fake_shell import FakeShell, FreeLock, Reply, Request, mark_of
 from tests.support.simulation.node import COROSYNC, PACEMAKER, SimulatedNode
@@ -119,6 +119,8 @@ class SimulatedShell(FakeShell):
             return self._timed_out(query(*arguments), request)
         if name == "change-state":  # no point, because the locks read the record again
             return self._answer(query(), request, fails=False)
+        if name == "started":  # no point, because the start directly precedes it, and a query of the ring follows
+            return Reply(exit_code=0 if COROSYNC in self._machine.units else started.NOT_RUNNING_CODE)
         if name == "stored-data":  # no point, because a query of Pacemaker directly follows it
             if self._machine.hides_data:
                 return Reply(exit_code=1)
