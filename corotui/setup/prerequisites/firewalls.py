@@ -15,7 +15,7 @@ from corotui.cluster.finding import HOST_FIREWALL, Evidence, Finding, Remedy, Se
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
 from corotui.patterns import regex
-from corotui.setup.prerequisites.filter_rules import FilterOutcome, Packet, filter_packet
+from corotui.setup.prerequisites.filter_rules import FilterOutcome, Packet, filter_packet, read_tables
 from corotui.setup.prerequisites.firewalld_zones import zone_of
 from corotui.stack.facts.interface_stack import is_host_internal
 from corotui.stack.facts.model import Address, Firewall, Interface, IpAddress, IpNetwork, NodeFacts
@@ -34,6 +34,10 @@ A rule added directly to one of these tables is lost when the front end is reloa
 """
 _ZONE = regex(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
 """Matches the name of a firewalld zone chain."""
+
+_IPTABLES_OF_FAMILY = {"ip": "iptables", "ip6": "ip6tables"}
+_IPTABLES_TABLES = ("filter", "raw", "mangle", "security")
+_IPTABLES_CHAINS = frozenset({"PREROUTING", "INPUT", "OUTPUT", "POSTROUTING"})
 
 PortRange = tuple[int, int]
 """A range of UDP ports, as the first and the last port."""
@@ -233,8 +237,37 @@ class Opening:
     def front_end(self) -> str:
         """The firewall front end that manages the chain ("firewalld" or "ufw"), or "" if no front end manages it."""
         active = [firewall.tool for firewall in self.facts.firewalls if firewall.active]
-        tables = [table for table in FRONT_ENDS if table in active]
-        return next((name for name in tables if self.tool != "nftables" or FRONT_ENDS[name] == self.chain[1]), "")
+        return next((name for name in FRONT_ENDS if name in active and self._is_managed_by(name)), "")
+
+    def _is_managed_by(self, front_end: str) -> bool:
+        if self.tool == "nftables":
+            is_own_family = front_end != "ufw" or self.chain[0] in _IPTABLES_OF_FAMILY
+            return is_own_family and FRONT_ENDS[front_end] == self.chain[1]
+        if front_end == "firewalld" and self.facts.iptables_backend == "nf_tables":
+            return (
+                "INPUT_ZONES" in self._rules
+            )  # firewalld usually has its own table, which iptables does not list
+        return True
+
+    @property
+    def _rules(self) -> str:
+        return next((firewall.rules for firewall in self.facts.firewalls if firewall.tool == self.tool), "")
+
+    @property
+    def _is_in_table_of_iptables(self) -> bool:
+        """True if nft lists the chain, but its table belongs to the nftables backend of iptables.
+
+        After nft has added a rule there, iptables 1.8.7 can neither list nor save the table.
+        """
+        if self.tool != "nftables" or self.facts.iptables_backend != "nf_tables" or len(self.chain) != 3:
+            return False
+        family, table, name = self.chain
+        if family not in _IPTABLES_OF_FAMILY or table not in _IPTABLES_TABLES:
+            return False
+        names = {name}
+        for _, chains in read_tables(self.tool, self._rules):
+            names.update(chain.path[2] for chain in chains.values() if chain.path[:2] == (family, table))
+        return not names.isdisjoint(_IPTABLES_CHAINS)
 
     @property
     def zones(self) -> tuple[str, ...]:
@@ -270,6 +303,8 @@ class Opening:
             return firewalld_remedy(self.node, self.zones, ports) if self.incoming else None
         if self.front_end == "ufw":
             return ufw_remedy(self.node, networks, ports, incoming=self.incoming)
+        if self._is_in_table_of_iptables:
+            return _iptables_remedy(self.node, self.chain, networks, incoming=self.incoming, ports=ports)
         return chain_remedy(self.node, self.tool, self.chain, networks, incoming=self.incoming, ports=ports)
 
 
@@ -335,14 +370,12 @@ def chain_remedy(
     `path` is the chain's `Chain.path`. Return None if the chain cannot be specified safely in a command.
     """
     if tool in ("iptables", "ip6tables") and path:
-        return _iptables_remedy(node, tool, path[-1], networks, incoming=incoming, ports=ports)
-    if tool != "nftables" or len(path) != 3 or not all(re.fullmatch(r"[\w.-]+", word) for word in path):
+        family = "ip6" if tool == "ip6tables" else "ip"
+        return _iptables_remedy(node, (family, "filter", path[-1]), networks, incoming=incoming, ports=ports)
+    if tool != "nftables" or len(path) != 3 or not _is_plain(path):
         return None
     family, table, chain = path
-    matching = [network for network in networks if family in ("inet", "ip" if network.version == 4 else "ip6")]
-    side = "saddr" if incoming else "daddr"
-    matches = [f"{'ip' if network.version == 4 else 'ip6'} {side} {network} " for network in matching] or [""]
-    rules = [f'{match}udp dport {_span(ports)} accept comment "{_MARK}"' for match in matches]
+    rules = _nft_rules(family, networks, incoming=incoming, ports=ports)
     listed = command("nft", "list", "chain", *path)
     # A rule counts as present only above the first rule that could drop the packets.
     effective = f"{listed} | sed -E {quote('/ hook /d; /[[:space:]](drop|reject|jump|goto)([[:space:]]|$)/q')}"
@@ -362,11 +395,24 @@ def chain_remedy(
     )
 
 
+def _is_plain(path: tuple[str, ...]) -> bool:
+    """True if the names need no quoting in nft's own syntax."""
+    return all(re.fullmatch(r"[\w.-]+", word) for word in path)
+
+
+def _nft_rules(family: str, networks: Sequence[IpNetwork], *, incoming: bool, ports: PortRange) -> list[str]:
+    matching = [network for network in networks if family in ("inet", "ip" if network.version == 4 else "ip6")]
+    side = "saddr" if incoming else "daddr"
+    matches = [f"{'ip' if network.version == 4 else 'ip6'} {side} {network} " for network in matching] or [""]
+    return [f'{match}udp dport {_span(ports)} accept comment "{_MARK}"' for match in matches]
+
+
 def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
     """Return an idempotent command that backs up the rules file of nftables.service and appends rules to that file."""
     lines = [f"insert rule {' '.join(path)} {rule}" for rule in rules]
     # One rule for a chain that the file does not define would keep the whole file from loading at boot.
-    has_table = command("grep", "-qE", f"^table +([a-z6]+ +)?{path[1]} *([{{]|$)")
+    family = "(ip +)?" if path[0] == "ip" else f"{path[0]} +"  # ip is the default
+    has_table = command("grep", "-qE", f"^table +{family}{path[1]} *([{{]|$)")
     return (
         "for file in /etc/nftables.conf /etc/sysconfig/nftables.conf; do "
         f"if [ -f $file ] && {has_table} $file && ! grep -qF {quote(lines[0])} $file; "
@@ -377,22 +423,34 @@ def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
 
 
 def _iptables_remedy(
-    node: str, tool: str, chain: str, networks: Sequence[IpNetwork], *, incoming: bool, ports: PortRange
+    node: str, path: tuple[str, ...], networks: Sequence[IpNetwork], *, incoming: bool, ports: PortRange
 ) -> Remedy:
-    version = 6 if tool == "ip6tables" else 4
+    """Return a remedy that uses iptables. `path` has the family, table and chain, as nft names them."""
+    family, table, chain = path
+    tool = _IPTABLES_OF_FAMILY[family]
+    call = (tool,) if table == "filter" else (tool, "-t", table)
+    version = 6 if family == "ip6" else 4
     side = "-s" if incoming else "-d"
     limits: list[tuple[str, ...]] = [(side, str(network)) for network in networks if network.version == version] or [()]
     rules = [(chain, *limit, "-p", "udp", "--dport", _span(ports, ":"), "-j", "ACCEPT") for limit in limits]
     # An existing rule is moved to the top, because a newer rule above it may drop the packets.
-    lines = [f"{command(tool, '-D', *rule)} 2>/dev/null; {command(tool, '-I', *rule)}" for rule in rules]
-    save = (
-        "if command -v netfilter-persistent >/dev/null; then netfilter-persistent save; "
+    lines = [f"{command(*call, '-D', *rule)} 2>/dev/null; {command(*call, '-I', *rule)}" for rule in rules]
+    # Saving a table that iptables cannot list would erase its stored rules. RHEL has its script in libexec.
+    script = f"/usr/libexec/iptables/{tool}.init"
+    lines.append(
+        f"if ! {command(*call, '-S')} >/dev/null; then echo 'The rules were not saved.' >&2; "
+        "elif command -v netfilter-persistent >/dev/null; then netfilter-persistent save; "
+        f"elif [ -x {script} ]; then {script} save; "
         f"elif [ -x /etc/init.d/{tool} ]; then service {tool} save; fi"
     )
+    if _is_plain(path):  # iptables-restore-translate writes such tables for nftables.conf
+        lines.append(_persist_command(path, _nft_rules(family, networks, incoming=incoming, ports=ports)))
     return Remedy(
         f"allow UDP {_span(ports)} in {tool} chain {chain} on {node}",
         node,
-        (*lines, save),
-        consequence=f"The rule persists across reboots if netfilter-persistent or the {tool} service is installed.",
-        undo=f"To undo, run `{' && '.join(command(tool, '-D', *rule) for rule in rules)}`.",
+        tuple(lines),
+        consequence="The rule persists across reboots only if iptables-persistent or iptables-services is installed, "
+        "or if nftables.conf defines the chain. With these packages, all current rules are saved.",
+        undo=f"To undo, run `{' && '.join(command(*call, '-D', *rule) for rule in rules)}`, "
+        "and remove the rule from the saved rules.",
     )

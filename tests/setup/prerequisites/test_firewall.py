@@ -387,3 +387,37 @@ def test_firewall_is_checked_for_the_configured_ports() -> None:
     ]
     (both,) = find_blocks("node1", cluster(nft("tcp dport 22 accept", policy="drop")), (5405, 5406))
     assert both.ports == (5405, 5406)
+
+
+def dropping_table(table: str, chain: str) -> Firewall:
+    """Return nft's listing of a table with a base chain that drops corosync's packets."""
+    text = nft("udp dport 5405 counter packets 0 bytes 0 drop").rules.replace("inet filter", table)
+    return Firewall("nftables", True, text.replace("input", chain, 1).replace("hook input", f"hook {chain.lower()}"))
+
+
+@pytest.mark.parametrize(
+    ("table", "chain", "backend", "insertion"),
+    [
+        ("ip filter", "INPUT", "nf_tables", "iptables -I INPUT "),
+        ("ip raw", "PREROUTING", "nf_tables", "iptables -t raw -I PREROUTING "),
+        ("ip filter", "INPUT", "legacy", "nft 'insert rule ip filter INPUT "),
+        ("ip filter", "INPUT", "", "nft 'insert rule ip filter INPUT "),
+        ("ip filter", "input", "nf_tables", "nft 'insert rule ip filter input "),
+        ("inet filter", "INPUT", "nf_tables", "nft 'insert rule inet filter INPUT "),
+    ],
+)
+def test_table_is_changed_with_the_tool_that_owns_it(table: str, chain: str, backend: str, insertion: str) -> None:
+    nodes = cluster(dropping_table(table, chain))
+    nodes["node1"] = replace(nodes["node1"], iptables_backend=backend)
+    [block] = find_blocks("node1", nodes)
+    assert block.remedy is not None
+    assert insertion in block.remedy.commands[0]
+
+
+def test_table_beside_a_front_end_is_not_opened_through_it() -> None:
+    [native] = blocks_for(Firewall("ufw", True, "Status: active"), dropping_table("inet filter", "input"))
+    assert native.location != "ufw"
+    plain = Firewall("iptables", True, "*filter\n:INPUT DROP [0:0]\nCOMMIT\n# rc 0")
+    nodes = cluster(Firewall("firewalld", True, "running"), plain)
+    nodes["node1"] = replace(nodes["node1"], iptables_backend="nf_tables")
+    assert [block.zones for block in find_blocks("node1", nodes)] == [()]
