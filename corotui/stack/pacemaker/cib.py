@@ -14,6 +14,10 @@ from corotui.stack.pacemaker.values import PROMOTION_SCORE, parse_score, parse_s
 
 REMOTE_AGENT = "ocf:pacemaker:remote"
 """The agent of the connection to a remote node, a guest node or a bundle's container."""
+_FABRIC_AGENTS = frozenset(
+    {"fence_brocade", "fence_cisco_mds", "fence_compute", "fence_ifmib", "fence_mpath", "fence_sanbox2", "fence_scsi"}
+)
+"""The agents with `fabric_fencing` in the source of fence-agents. Their status is not that of the node's power."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +54,9 @@ class FenceDevice:
 
     @property
     def switches_power(self) -> bool:
-        """True unless the device is known to rely on the node itself, or to cut off its storage."""
+        """True unless the device is known to rely on the node itself, or to cut off its storage or network."""
+        if self.agent in _FABRIC_AGENTS:
+            return False
         return not (self.is_watchdog or self.is_kdump or self.is_sbd or self.unfences)
 
     @property

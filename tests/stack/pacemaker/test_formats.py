@@ -102,3 +102,8 @@ def test_metric_is_one_for_the_current_state_of_each_service() -> None:
     (samples,) = [metric.samples for metric in metrics if metric.name == "ha_cluster_pacemaker_service_state"]
     values = {(sample.labels["service"], sample.labels["state"]): sample.value for sample in samples}
     assert values == {(name, state): int(SERVICES[name] == state) for name in SERVICES for state in SERVICES.values()}
+
+
+@pytest.mark.parametrize("agent", ["brocade", "cisco_mds", "ifmib", "sanbox2", "scsi", "mpath", "ipmilan", "apc_snmp"])
+def test_device_that_switches_a_port_or_storage_is_no_power_device_even_without_unfencing(agent: str) -> None:
+    assert FenceDevice("fence", f"fence_{agent}").switches_power is (agent in ("ipmilan", "apc_snmp"))
