@@ -101,6 +101,15 @@ def parse_integer(text: str, type_: NumberType = "u32") -> int | None:
     return value if low <= value <= high else None
 
 
+def is_ignored_cipher(name: str, release: Version) -> bool:
+    """True for a cipher name that corosync accepts, but does not use.
+
+    Since 3.2, the parser takes the valid names from kronosnet 1.34 or later (exec/util.c). `totem_get_crypto` in
+    exec/totemconfig.c still knows only the short names, and keeps its default for any other.
+    """
+    return release >= Version(3, 2) and name in ("aes-128-cbc", "aes-192-cbc", "aes-256-cbc")
+
+
 def leading_integer(text: str) -> int:
     """Parse the leading digits like C's atoi, or return 0 if there are none. Never raises."""
     match = _LEADING.match(text)
@@ -319,6 +328,8 @@ class _Loader:
             return text
         if "." in line.key or not self._is_parsed(option):
             return text  # a dotted name sets a key in another section and bypasses validation
+        if key == "totem.crypto_cipher" and is_ignored_cipher(text, self.release):
+            return text
         if key in _CHOICES and text not in (values := option.values_in(self.release)):
             message = f"Invalid {_CHOICES[key]}"
             if key.startswith(("totem.crypto", "totem.knet")) and self.release >= Version(3, 0, 2):

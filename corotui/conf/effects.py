@@ -11,7 +11,7 @@ from dataclasses import asdict
 from typing import Final
 
 from corotui.classes import dataclass
-from corotui.conf.cmap import Cmap, leading_integer
+from corotui.conf.cmap import Cmap, is_ignored_cipher, leading_integer
 from corotui.conf.constants import BASE_PORT, DEFAULT_RELEASE
 from corotui.conf.document import Document
 from corotui.conf.options import Option
@@ -62,7 +62,10 @@ def effective_crypto(cmap: Cmap, release: Version) -> tuple[str, str]:
         digest = "sha256"
     if release.grammar == 1:
         return cipher, digest
-    return cmap.text("totem.crypto_cipher") or cipher, cmap.text("totem.crypto_hash") or digest
+    given = cmap.text("totem.crypto_cipher")
+    if given and not is_ignored_cipher(given, release):
+        cipher = given
+    return cipher, cmap.text("totem.crypto_hash") or digest
 
 
 def is_encrypted(cmap: Cmap, release: Version) -> bool:

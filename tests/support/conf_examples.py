@@ -349,6 +349,7 @@ EXAMPLES: dict[str, Example] = {
     ),
     "multicast": Example(conf("transport: udp", crypto=""), conf("transport: udpu", crypto="")),
     "unencrypted": Example(conf(crypto=""), conf()),
+    "cipher-ignored": Example(conf().replace(b"aes256", b"aes-256-cbc"), conf(), corosync="3.2.0"),
     "cipher-missing": Example(conf(crypto=""), conf(), corosync="3.2.0"),
     "weak-hash": Example(conf(crypto="crypto_cipher: aes256\ncrypto_hash: sha1"), conf()),
     "key-inline": Example(conf(f"key: {'k' * 127}"), conf()),

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import combinations, groupby
 from operator import attrgetter
 
-from corotui.conf.cmap import parse_integer
+from corotui.conf.cmap import is_ignored_cipher, parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, MAX_LINKS, MAX_NODES
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, add_below, remove_line, write_key, write_value
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
@@ -421,6 +421,11 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
             "crypto_cipher: aes256 and crypto_hash: sha256."
         )
         yield context.at(head, "key").warning("cipher-missing", "crypto_cipher is not set.", why)
+    if cipher is not None and is_ignored_cipher(cipher.value, release):
+        short = cipher.value.removesuffix("-cbc").replace("-", "")
+        what = f"corosync ignores {cipher.value}, so the cipher is {effective_crypto(context.cmap, release)[0]}."
+        why = f"With kronosnet before 1.34, corosync rejects this name. Write {short}."
+        yield context.at(cipher, "value").warning("cipher-ignored", what, why, fix=write_value(cipher, short))
     for line, better in ((digest, "sha256"), (cipher, "aes256")):
         if line is not None and line.value in ("md5", "sha1", "3des"):
             why = "The algorithm still works. To replace it, set the new value on all nodes and reload."
