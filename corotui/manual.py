@@ -37,7 +37,7 @@ FINDING_PAGES = {
     "pacemaker-changes": "fencing-unknown shutdown-blocked",
     "actions": "node-maintenance node-standby pacemaker-maintenance",
     "tested": "pacemaker-untested",
-    "distributions": "package-unavailable repository-disabled signed-packages-only",
+    "distributions": "package-unavailable repository-disabled signed-packages-only unattended-restart",
     "pacemaker": "address-stays needs-registration "
     "node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
     "causes": "no-carrier service-not-listening service-port-closed service-probe-failed",

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
 from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.diagnosis.resets.model import Stack, StackQuery
 from corotui.diagnosis.resets.transition import CorosyncSettings
@@ -30,6 +31,8 @@ class NodeFencing:
     """The devices with which this node can fence each peer, by Pacemaker name, if the query succeeded."""
     disabled_units: tuple[str, ...] = ()
     """The units, among corosync and pacemaker, that do not start at boot."""
+    restarted_units: tuple[str, ...] | Unread = ()
+    """The units, among corosync and pacemaker, that needrestart may restart after an unattended upgrade."""
 
 
 @dataclass(frozen=True, slots=True)

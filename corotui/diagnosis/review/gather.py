@@ -19,6 +19,7 @@ from corotui.diagnosis.review.configuration import configuration_digest
 from corotui.diagnosis.review.evidence import NodeFencing, ReviewEvidence
 from corotui.diagnosis.review.failures import list_failures
 from corotui.diagnosis.review.model import SingleFailure
+from corotui.diagnosis.review.needrestart import NEEDRESTART_QUERY, restarted_units
 from corotui.diagnosis.review.simulations import remote_node_failures, simulate_failures
 from corotui.errors import CorotuiError
 from corotui.monitor.expected import expected_ring
@@ -38,7 +39,8 @@ from corotui.stack.replication.query import with_replication
 
 # `stonith_admin --list` shows the devices of the local node only. It asks a device without a host list for its hosts.
 _SCRIPT = FramedScript(
-    """\
+    NEEDRESTART_QUERY
+    + """\
 shift
 disabled_units() {
     for unit in corosync pacemaker; do
@@ -135,4 +137,4 @@ def parse_fencing(sections: Mapping[str, OutputSection], peers: Sequence[str]) -
         section = sections.get(f"devices-{number}")
         if section is not None and section.is_complete and section.exit_code == 0:
             devices[peer] = listed_devices(lines_of(section.text))
-    return NodeFencing(devices, tuple(text_of(sections, "disabled").split()))
+    return NodeFencing(devices, tuple(text_of(sections, "disabled").split()), restarted_units(sections))

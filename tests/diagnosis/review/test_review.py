@@ -242,6 +242,7 @@ def test_broken_setting_gives_exactly_its_finding(sbd, cib, code):
         ({"facts": {"node1": node_facts("node1", cards=("eth0", "eth0"))}}, "links-share-interface"),
         ({"facts": {"node1": replace(node_facts("node1"), cloud=Cloud("azure"))}}, "fencing-timeout-short"),
         ({"fencing": {"node2": NodeFencing(disabled_units=("pacemaker",))}}, "not-started-at-boot"),
+        ({"fencing": {"node2": NodeFencing(restarted_units=("corosync",))}}, "unattended-restart"),
     ],
 )
 def test_weakness_gives_exactly_its_finding(change, code):

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency, format_list
+from corotui.cluster.reading import Unread
 from corotui.cluster.text import parse_int
 from corotui.diagnosis.review.checks.margin import margin_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
@@ -23,6 +24,9 @@ _DLM_LATENCY_MS = 2.0
 _NOT_WORKING = (ServiceState.DOWN, ServiceState.UNKNOWN)
 _MAX_TOKEN_MS = 300_000
 _LATENCY_MEMORY = 3 * 3600.0  # seconds; knet averages over 2,048 pings
+_EXCLUDE_FROM_NEEDRESTART = (
+    "echo '$nrconf{override_rc}{qr(^(corosync|pacemaker|sbd|dlm))} = 0;' >/etc/needrestart/conf.d/zz-cluster.conf"
+)
 
 
 def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
@@ -36,6 +40,7 @@ def cluster_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     yield from shared_interface_findings(evidence.facts, evidence.addresses)
     yield from _latency(evidence)
     yield from _boot(evidence)
+    yield from _unattended_restarts(evidence)
 
 
 def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
@@ -177,3 +182,28 @@ def _boot(evidence: ReviewEvidence) -> Iterator[Finding]:
                 why="A node that was fenced stays out until an operator starts it. Some sites want that.",
                 remedies=(Remedy(f"enable {program}", manual=f"Run `systemctl enable {unit}` on these nodes."),),
             )
+
+
+def _unattended_restarts(evidence: ReviewEvidence) -> Iterator[Finding]:
+    names = []
+    units: set[str] = set()
+    for name, node in evidence.fencing.items():
+        if isinstance(node.restarted_units, Unread):
+            what = f"Not checked: the settings of needrestart on {name} ({node.restarted_units.reason})."
+            yield Finding(Severity.INFO, "review-incomplete", what, name)
+            continue
+        running = [unit for unit in node.restarted_units if unit == "corosync" or evidence.runs_pacemaker(name)]
+        if running:
+            names.append(name)
+            units.update(running)
+    if not names:
+        return
+    programs = format_list([unit.replace("pacemaker", "Pacemaker") for unit in sorted(units)])
+    manual = f"Run `{_EXCLUDE_FROM_NEEDRESTART}` as root on these nodes. After updates, run `corotui restart`."
+    yield Finding(
+        Severity.WARNING,
+        "unattended-restart",
+        f"needrestart can restart {programs} on {format_list(names, most=6)} after an unattended upgrade.",
+        why="It restarts each service that uses an updated library, without regard to quorum or to the other nodes.",
+        remedies=(Remedy("exclude the cluster's daemons from needrestart", manual=manual),),
+    )
