@@ -244,9 +244,7 @@ class Opening:
             is_own_family = front_end != "ufw" or self.chain[0] in _IPTABLES_OF_FAMILY
             return is_own_family and FRONT_ENDS[front_end] == self.chain[1]
         if front_end == "firewalld" and self.facts.iptables_backend == "nf_tables":
-            return (
-                "INPUT_ZONES" in self._rules
-            )  # firewalld usually has its own table, which iptables does not list
+            return "INPUT_ZONES" in self._rules  # firewalld usually has its own table, which iptables does not list
         return True
 
     @property
