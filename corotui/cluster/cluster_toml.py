@@ -17,6 +17,7 @@ from corotui.cluster.model import (
     Install,
     InstallMethod,
     Node,
+    ProbeHealth,
     ServiceChecks,
     Ssh,
     did_you_mean,
@@ -70,6 +71,10 @@ def _probe_fault(text: str) -> str:
     return "" if split_host_and_port(text) else HOST_AND_PORT_FORM
 
 
+def _probe_health_fault(text: str) -> str:
+    return "" if text in tuple(ProbeHealth) else 'must be "confirmed", "always" or "never"'
+
+
 _SSH: Mapping[str, tuple[type, Callable[[Any], str]]] = {
     "user": (str, user_fault),
     "port": (int, port_fault),
@@ -97,6 +102,7 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
         "ready": (str, _no_fault),
         "probe": (str, _probe_fault),
         "probe_command": (str, _no_fault),
+        "probe_health": (str, _probe_health_fault),
         "rebuild": (str, _no_fault),
     },
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
@@ -170,7 +176,8 @@ def _services(tables: list[TomlTable]) -> tuple[ServiceChecks, ...]:
                 raise _InvalidValue((*where, key), fault)
             if password_spans(table.get(key, "")):
                 raise _InvalidValue((*where, key), "seems to contain a password; use a script or a password file")
-        services[name] = ServiceChecks(**table)
+        probe_health = ProbeHealth(table.get("probe_health", ProbeHealth.CONFIRMED))
+        services[name] = replace(ServiceChecks(**table), probe_health=probe_health)
     return tuple(services.values())
 
 

@@ -96,9 +96,19 @@ class ClientProbe:
     """The probes of further services. An attempt succeeds only if all probes do."""
 
 
+class ProbeHealth(StrEnum):
+    """When the failure of a service's probe counts for the health of the cluster."""
+
+    CONFIRMED = "confirmed"
+    """Only if the nodes cannot reach the port either."""
+    ALWAYS = "always"
+    NEVER = "never"
+    """Only changes use the probe, to measure outages."""
+
+
 @dataclass(frozen=True, slots=True)
 class ServiceChecks:
-    """The operator's own checks of one service. Each is "" if it is not set."""
+    """The operator's own checks of one service. Each text is "" if it is not set."""
 
     name: str
     ready: str = ""
@@ -108,6 +118,7 @@ class ServiceChecks:
     probe_command: str = ""
     rebuild: str = ""
     """The command that gives a node a new copy of the primary's data."""
+    probe_health: ProbeHealth = ProbeHealth.CONFIRMED
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import bounded_text, one_line
 from corotui.errors import UsageError
+from corotui.monitor.port_check import check_port
 from corotui.patterns import regex
 
 _CONNECT_LIMIT = 2.0
@@ -93,8 +94,7 @@ async def use_service(probe: ClientProbe) -> str:
 
 
 async def _connect(probe: ClientProbe) -> str:
-    _, writer = await asyncio.open_connection(probe.host, probe.port)
-    writer.close()
+    await check_port(probe.host, probe.port, _CONNECT_LIMIT)
     return ""
 
 

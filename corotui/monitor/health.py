@@ -419,7 +419,7 @@ def _guest_problems(ring: Ring) -> Iterator[HealthProblem]:
 
 def _client_problems(ring: Ring) -> Iterator[HealthProblem]:
     for service, attempt in ring.clients.items():
-        if attempt.error:
+        if attempt.is_outage:
             yield HealthProblem(HealthKind.PROBE_FAILED, service, text=f"the probe of {service} fails")
 
 

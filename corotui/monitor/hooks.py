@@ -30,6 +30,12 @@ from corotui.monitor.event_kinds import HISTORY_ONLY, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import wait_for_event
 
+_ON_REQUEST: Final = {EventKind.DIAGNOSED: "diagnos"}
+"""The kinds that are newer than 0.4.0, each with the part of its text by which a pattern can name it.
+
+A hook gets them only if it names them. Otherwise an upgrade would page people for events that they have not chosen.
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class Hook:
@@ -42,7 +48,7 @@ class Hook:
     events: tuple[str, ...] = ("*",)
     """Glob patterns for the event text, such as "node3 *"."""
     kinds: tuple[EventKind, ...] = ()
-    """The event kinds that trigger the hook; empty for all kinds."""
+    """The event kinds that trigger the hook; empty for all kinds except those in `_ON_REQUEST`."""
     severity: Severity = Severity.INFO
     """The minimum severity of the events that trigger the hook."""
     wait: float = 5.0
@@ -64,8 +70,11 @@ class Hook:
             return False
         if self.kinds and event.kinds.isdisjoint(self.kinds):
             return False
+        patterns = self.events
+        if event.kind in _ON_REQUEST and not self.kinds:
+            patterns = tuple(pattern for pattern in patterns if _ON_REQUEST[event.kind] in pattern)
         sentences = (event.released.text, event.text)
-        return any(fnmatchcase(sentence, pattern) for sentence in sentences for pattern in self.events)
+        return any(fnmatchcase(sentence, pattern) for sentence in sentences for pattern in patterns)
 
 
 def read_hooks(path: Path) -> tuple[Hook, ...]:

@@ -241,6 +241,14 @@ class ClientAttempt:
     probe: str
     """Its description, without secrets."""
     error: str = ""
+    doubt: str = ""
+    """A sentence that says why the error may concern only this machine."""
+    is_command: bool = False
+
+    @property
+    def is_outage(self) -> bool:
+        """True if the probe has failed, and that counts for the health."""
+        return bool(self.error) and not self.doubt
 
 
 @dataclass(frozen=True, slots=True)

@@ -124,7 +124,7 @@ class WatchedRing(Operations):
             recorder if record else disabled as record_change,
             filling as fill_gap_since,
             aclosing(changes),
-            aclosing(ProbeWatch(self.state.cluster.services)) as probes,
+            aclosing(ProbeWatch(self.state.cluster.services, connections.shell)) as probes,
         ):
             async for seen in changes:
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late.until else seen

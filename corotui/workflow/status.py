@@ -53,7 +53,7 @@ class StatusQuery(Operations):
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)
             ring = with_pacemaker(ring, pacemaker, None if cib is None else cib.config)
             if probes:
-                ring = with_attempts(ring, await try_services(pacemaker, self.state.cluster.services))
+                ring = with_attempts(ring, await try_services(ring, self.state.cluster.services, connections.shell))
             if for_overview:
                 scheduler = await query_blocked(pacemaker, cib, connections.shell)
                 ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))

@@ -134,6 +134,13 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
         ],
         {0: [], 1: ["ClusterProbeFailed cluster=db"], 2: []},
     ),
+    "probe that fails only for the exporter": (
+        [
+            [text(with_attempts(scrapes.with_replica(ReplicaState.IN_SYNC), {"db": ClientAttempt("", "no", "Open.")}))]
+            * 2
+        ],
+        {0: [], 1: ["ClusterProbeFailed cluster=db"]},
+    ),
     "slow replication": (
         [[text(scrapes.with_replica(ReplicaState.CATCHING_UP))] * 31],
         {29: [], 30: ["ClusterReplicationSlow cluster=db node=node2 resource=db"]},

@@ -228,6 +228,7 @@ def test_error_for_an_invalid_archive_setting_includes_its_name_and_line(lines: 
         ('ready = " "', "ready"),
         ('ready = "PGPASSWORD=hunter22 psql"', "ready"),
         ('probe = "db:1"\nprobe_command = "true"', "probe_command"),
+        ('probe_health = "yes"', "probe_health"),
         ('[[service]]\nname = "db"', "name"),
     ],
 )

@@ -18,8 +18,10 @@ from corotui.cli.definitions.monitor import HOOKS_EXAMPLE
 from corotui.cluster.events import Event, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.errors import FileError, UntrustedFileError, WorkError
+from corotui.monitor.event_kinds import HISTORY_ONLY, EventFields, EventKind
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
+from corotui.monitor.model import RingEvent
 
 LOST = legacy_event(0.0, "node3 vanished", Severity.WARNING, "node3", "no leave message, 2 members, quorum")
 JOINED = legacy_event(9.0, "node3 joined", Severity.INFO, "node3")
@@ -201,3 +203,27 @@ async def test_webhook_error_shows_host_but_not_secret_path(status: int) -> None
         await call(Hook(url=url), b"{}")
     assert "secret" not in str(error.value)
     assert len(bodies) == 1
+
+
+@pytest.mark.parametrize(
+    ("hook", "is_called"),
+    [
+        (Hook(), False),
+        (Hook(severity=Severity.ERROR), False),
+        (Hook(events=("*node2*",)), False),
+        (Hook(events=("diagnosis: *node3*", "*node2*")), False),
+        (Hook(events=("diagnosis: *",)), True),
+        (Hook(kinds=(EventKind.DIAGNOSED,)), True),
+        (Hook(kinds=(EventKind.DIAGNOSED,), events=("*node2*",)), True),
+    ],
+)
+def test_diagnosis_reaches_only_hooks_that_name_it(hook: Hook, is_called: bool) -> None:
+    fields = EventFields(code="daemon-stopped", title="corosync is stopped on node2.")
+    assert hook.matches(RingEvent(0.0, EventKind.DIAGNOSED, Severity.ERROR, "node2", fields)) == is_called
+
+
+def test_hook_without_filters_gets_no_kind_that_is_newer_than_0_4_0() -> None:
+    interface = (Path(__file__).parents[1] / "released/0.4.0/interface.json").read_text()
+    released = next(line for line in interface.splitlines() if "'cluster-merged'" in line)
+    for kind in set(EventKind) - HISTORY_ONLY:
+        assert Hook().matches(RingEvent(0.0, kind, Severity.ERROR, "node2", EventFields())) == (f"'{kind}'" in released)

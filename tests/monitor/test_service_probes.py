@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
+import subprocess
 from collections.abc import Iterator
 from contextlib import aclosing
 from dataclasses import replace
+from importlib.resources import files
+from typing import NoReturn
+from unittest.mock import AsyncMock
 
 import pytest
 
-from corotui.cluster.model import ServiceChecks
+from corotui.cluster.finding import Severity
+from corotui.cluster.model import ProbeHealth, ServiceChecks
+from corotui.cluster.reading import Unread
+from corotui.errors import NodeUnreachableError
+from corotui.monitor import client_probe, port_check
 from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.service_probes import ProbeWatch, try_services, with_attempts
 from corotui.monitor.symptoms import symptoms_of
@@ -29,36 +38,109 @@ def server(monkeypatch) -> Iterator[socket.socket]:
 
 
 def checks(server: socket.socket, name: str = "pgsql") -> list[ServiceChecks]:
-    return [ServiceChecks(name, probe=f"127.0.0.1:{server.getsockname()[1]}")]
+    return [ServiceChecks(name, probe=f"127.0.0.1:{server.getsockname()[1]}", probe_health=ProbeHealth.ALWAYS)]
+
+
+async def no_shell(node: str) -> NoReturn:
+    raise NodeUnreachableError("not connected", node=node, stage="connect")
 
 
 async def test_failing_probe_is_a_symptom_but_not_a_fault_for_status(server) -> None:
-    ring = with_attempts(RING, await try_services(RING.pacemaker, checks(server)))
+    ring = with_attempts(RING, await try_services(RING, checks(server), no_shell))
     health = cluster_health(ring)
     assert (health.state, health.has_fault) == (HealthState.UNKNOWN, False)
     assert [problem.kind for problem in symptoms_of(ring)] == [HealthKind.PROBE_FAILED]
     assert [finding.code for finding in ring.findings] == ["service-probe-failed"]
     server.listen()
-    assert not symptoms_of(with_attempts(RING, await try_services(RING.pacemaker, checks(server))))
+    assert not symptoms_of(with_attempts(RING, await try_services(RING, checks(server), no_shell)))
 
 
 async def test_service_that_is_unknown_down_or_moving_is_not_tried(server) -> None:
-    assert not await try_services(RING.pacemaker, checks(server, "other"))
-    assert not await try_services(overviews.failed_group().ring.pacemaker, checks(server, "web"))
-    assert not await try_services(replace(RING.pacemaker, pending_fencing=("node3",)), checks(server))
+    assert not await try_services(RING, checks(server, "other"), no_shell)
+    assert not await try_services(overviews.failed_group().ring, checks(server, "web"), no_shell)
+    fencing = replace(RING, pacemaker=replace(RING.pacemaker, pending_fencing=("node3",)))
+    assert not await try_services(fencing, checks(server), no_shell)
 
 
 @pytest.mark.parametrize("runs_commands", [False, True])
 async def test_probe_command_runs_only_on_request(tmp_path, runs_commands: bool) -> None:
     services = [ServiceChecks("pgsql", probe_command=f": > {tmp_path}/written")]
-    await try_services(RING.pacemaker, services, runs_commands=runs_commands)
+    await try_services(RING, services, no_shell, runs_commands=runs_commands)
     assert (tmp_path / "written").exists() == runs_commands
 
 
 async def test_monitor_drops_a_result_when_the_service_moves(server) -> None:
-    async with aclosing(ProbeWatch(checks(server))) as watch:
+    async with aclosing(ProbeWatch(checks(server), no_shell)) as watch:
         async for _ in attempts(30, 0.01):
             if watch.added_to(RING).clients:
                 break
         assert watch.added_to(RING).clients
         assert not watch.added_to(overviews.failover().ring).clients
+
+
+@pytest.fixture
+def refused(monkeypatch) -> AsyncMock:
+    """Let each attempt of this machine fail, without a connection."""
+    attempt = AsyncMock(return_value="Connection refused")
+    monkeypatch.setattr("corotui.monitor.service_probes._PAUSE", 0)
+    monkeypatch.setattr(client_probe, "use_service", attempt)
+    return attempt
+
+
+@pytest.mark.parametrize(
+    ("answers", "counts"),
+    [([False, False], True), ([True, False], False), ([False, True], False), ([False, Unread("no perl")], False)],
+)
+async def test_failure_counts_only_if_the_nodes_confirm_it(refused, monkeypatch, answers, counts: bool) -> None:
+    monkeypatch.setattr(port_check, "is_open_for_node", AsyncMock(side_effect=answers))
+    ring = with_attempts(RING, await try_services(RING, [ServiceChecks("pgsql", probe="192.0.2.1:5432")], no_shell))
+    assert (cluster_health(ring) != cluster_health(RING)) == counts
+    assert bool(symptoms_of(ring)) == counts
+    (finding,) = ring.findings
+    assert (finding.code, finding.severity) == ("service-probe-failed", Severity.WARNING if counts else Severity.INFO)
+
+
+async def test_nodes_cannot_confirm_the_failure_of_a_local_tunnel(refused, monkeypatch) -> None:
+    monkeypatch.setattr(port_check, "is_open_for_node", AsyncMock(return_value=False))
+    found = await try_services(RING, [ServiceChecks("pgsql", probe="127.0.0.1:5432")], no_shell)
+    assert not found["pgsql"].is_outage
+
+
+async def test_probe_health_never_makes_no_attempt(refused) -> None:
+    services = [ServiceChecks("pgsql", probe="192.0.2.1:5432", probe_health=ProbeHealth.NEVER)]
+    assert not await try_services(RING, services, no_shell, runs_commands=True)
+    assert not refused.called
+
+
+@pytest.mark.parametrize(("port", "is_tried"), [(3306, False), (5432, True)])
+async def test_mysql_is_not_tried_where_it_would_notice(refused, monkeypatch, port: int, is_tried: bool) -> None:
+    monkeypatch.setattr(port_check, "_QUICKACK", None)
+    await try_services(RING, [ServiceChecks("pgsql", probe=f"192.0.2.1:{port}")], no_shell)
+    assert refused.called == is_tried
+
+
+def assert_no_connection(server: socket.socket) -> None:
+    server.setblocking(False)
+    with pytest.raises(BlockingIOError):
+        server.accept()
+
+
+async def test_server_gets_no_connection_from_a_probe(server) -> None:
+    server.listen()
+    assert not (await try_services(RING, checks(server), no_shell))["pgsql"].error
+    assert_no_connection(server)
+
+
+@pytest.mark.parametrize("program", ["python3", "perl"])
+def test_check_on_a_node_reports_the_port_and_makes_no_connection(server, tmp_path, program: str) -> None:
+    (tmp_path / program).symlink_to(shutil.which(program, path="/usr/bin"))
+    script = files("corotui.monitor").joinpath("port_check.sh").read_text()
+
+    def check() -> str:
+        words = ["/bin/sh", "-s", "port-check", "127.0.0.1", str(server.getsockname()[1])]
+        return subprocess.check_output(words, input=script, text=True, env={"PATH": str(tmp_path)})
+
+    assert check() == "closed\n"
+    server.listen()
+    assert check() == "open\n"
+    assert_no_connection(server)

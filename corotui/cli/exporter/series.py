@@ -13,7 +13,7 @@ from corotui.classes import dataclass
 from corotui.cluster.text import outgoing_line
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.event_kinds import FROM_LOGS, EventKind
-from corotui.monitor.health import HealthState, cluster_health
+from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
@@ -157,7 +157,10 @@ def _cluster_samples(ring: Ring) -> Iterator[Sample]:
     yield "healthy", health.is_working, ()
     for state in HealthState:
         yield "health_state", state is health.state, (state,)
-    for kind, count in Counter(problem.kind for problem in health.problems).items():
+    reasons = [problem.kind for problem in health.problems]
+    # The alert `ClusterProbeFailed` is about the exporter's own connection, whatever the nodes can reach.
+    reasons += [HealthKind.PROBE_FAILED for attempt in ring.clients.values() if attempt.doubt]
+    for kind, count in Counter(reasons).items():
         yield "health_reasons", count, (kind,)
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)

@@ -46,6 +46,7 @@ from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
 from corotui.monitor.service_probes import try_services
 from corotui.monitor.stability.model import RingPast
 from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.replication.layout import query_layout
@@ -168,7 +169,7 @@ async def examine(
             started = None  # its answer is seconds old by now
         nodes = await with_pacemaker_evidence(shells, context, nodes, sleep, runs_agents=runs_agents, started=started)
         nodes = await _with_stored_data(shells, context, nodes)
-        nodes = await _with_clients(nodes, cluster, runs_commands=runs_agents)
+        nodes = await _with_clients(shells, context, nodes, runs_commands=runs_agents)
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         nodes = await _with_life_probes(shells, context, await _with_layouts(shells, context), query_qnetd, power_limit)
@@ -213,11 +214,16 @@ async def _with_stored_data(
 
 
 async def _with_clients(
-    nodes: tuple[NodeEvidence, ...], cluster: Cluster, *, runs_commands: bool
+    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...], *, runs_commands: bool
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence with the results of the services' probes. Without any, return `nodes` itself."""
     state = next((node.pacemaker for node in nodes if node.pacemaker), None)
-    attempts = await try_services(state, cluster.services, runs_commands=runs_commands)
+
+    async def shell(node: str) -> Shell:
+        return shells.shell(node)
+
+    ring = replace(context.ring, pacemaker=state)
+    attempts = await try_services(ring, context.cluster.services, shell, runs_commands=runs_commands)
     if not attempts:
         return nodes
     return tuple(replace(node, clients=attempts) if node.pacemaker is state else node for node in nodes)

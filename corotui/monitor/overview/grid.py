@@ -133,7 +133,7 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
         for service in ring.pacemaker.services:
             row = grid.service_row(service)
             attempt = ring.clients.get(service.name)
-            rows.append(replace(row, state=ServiceState.UNKNOWN) if attempt and attempt.error else row)
+            rows.append(replace(row, state=ServiceState.UNKNOWN) if attempt and attempt.is_outage else row)
         rows += map(grid.device_row, ring.pacemaker.fence_devices)
     if ring.ha is not None:
         rows += guest_rows(ring.ha, nodes)

@@ -26,9 +26,10 @@ from corotui.stack.pacemaker.resource_config import DependencyKind
 
 
 def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
-    """`service-probe-failed`, as an error. `status` only warns, because it cannot look for the cause."""
-    for finding in probe_findings(_attempts(context)):
-        yield replace(finding, severity=Severity.ERROR)
+    """`service-probe-failed`, as an error if it counts. `status` only warns, because it cannot look for the cause."""
+    attempts = _attempts(context)
+    for finding in probe_findings(attempts):
+        yield replace(finding, severity=Severity.ERROR) if attempts[finding.place].is_outage else finding
 
 
 def _attempts(context: DiagnosisContext) -> dict[str, ClientAttempt]:
