@@ -52,6 +52,17 @@ def _real_nodes() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
+def survived_bugs() -> Iterator[list[BaseException]]:
+    """Fail a test in which the monitor has survived an internal error. A test that expects one must pop it."""
+    errors: list[BaseException] = []
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("corotui.monitor.bug_log.save_traceback", errors.append)
+        yield errors
+    if errors:
+        raise errors[0]
+
+
+@pytest.fixture(autouse=True)
 def _declared_programs(request: pytest.FixtureRequest) -> Iterator[None]:
     """Hide this machine's other programs from a quick test, so that its result is the same on every machine."""
     with pytest.MonkeyPatch.context() as patch:

@@ -4,22 +4,15 @@ from __future__ import annotations
 
 import logging
 import os
-import sys
-import tempfile
-import time
-import traceback
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import takewhile
-from pathlib import Path
 
-from corotui import __version__
 from corotui.cli import exit_codes
 from corotui.cli.definitions import COMMANDS, console_parser, help_parser
 from corotui.cli.output import Output, OutputError
-from corotui.cluster.text import outgoing_text
-from corotui.directory.files import write_private
-from corotui.errors import CorotuiError, UsageError, WorkError, leaves
+from corotui.directory.defect_file import save_traceback, traceback_text
+from corotui.errors import CorotuiError, UsageError, leaves
 
 _GENERAL_OPTIONS = (
     "-v",
@@ -163,19 +156,11 @@ def print_uncaught(out: Output) -> Iterator[None]:
 
 
 def report_internal_error(error: BaseException, out: Output) -> str:
-    """Save the traceback to a file for a bug report, print a message that refers to the file, and return the message.
-
-    The file is overwritten each time, because a monitoring system may hit the same bug every minute.
-    """
-    details = outgoing_text("".join(traceback.format_exception(error)))
-    path = Path(tempfile.gettempdir(), f"corotui-defect-{os.geteuid()}.txt")
-    header = f"corotui {__version__}, Python {sys.version}, {time.ctime()}"
-    try:
-        write_private(path, f"{header}\n{details}".encode(errors="replace"))
-        location = f" (details in {path})"
-    except (OSError, WorkError):
-        out.info_block(details)
-        location = ""
+    """Save the traceback to a file, print a message that refers to the file, and return the message."""
+    path = save_traceback(error)
+    if path is None:
+        out.info_block(traceback_text(error))
+    location = "" if path is None else f" (details in {path})"
     what = f"Internal error in corotui{location}: {type(error).__name__}: {error}"
     out.important(what)
     out.important("Please report this bug and include the details. Run `corotui status` to check the cluster.")

@@ -67,6 +67,13 @@ _URL_LOGIN = regex(
     r"(?i:https?)://([^\s/?#\"'<>]+)(?=@)"
     r"|//[^\s/?#\"'<>:\[]{0,200}:([^\s/?#\"'<>]+(?=@)|(?![0-9]{1,5}\b)[^\s\"'<>@]{1,200}(?=@))"
 )
+# systemd-run describes a unit by its command line. systemd logs that description, before version 250 without the unit.
+_UNIT_COMMAND = regex(
+    r"((?:\.(?:service|scope|timer|path|socket) - "
+    r"|(?:^|: )(?:Start(?:ed|ing)|Stopp(?:ed|ing)|Finished|Failed to start) )"
+    rf'(?:\[[\w-]+\] )?(?:/[\w.+@/-]++(?<!\.)|"/[^"\n]{{1,300}}")) {_HAS_VALUE}{_REST}',
+    re.MULTILINE,
+)
 
 
 _SCRIPT_LENGTHS = range(2000, 1 << 16)
@@ -74,6 +81,8 @@ _SCRIPT_LENGTHS = range(2000, 1 << 16)
 
 def redact(text: str) -> str:
     """Remove keys, tokens, passwords and the values of the CIB's secret parameters from a text."""
+    if " /" in text or ' "/' in text:  # the arguments of an unknown program can hold a password in any form
+        text = _UNIT_COMMAND.sub(rf"\1 {REDACTED}", text)
     lower = text.lower()
     if "key" in lower or "pve" in lower:
         text = _PEM.sub(r"(\1 left out)", text)

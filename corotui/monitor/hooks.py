@@ -26,6 +26,7 @@ from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.text import outgoing_json
 from corotui.directory.files import read_toml
 from corotui.errors import FileError, WorkError
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.event_kinds import HISTORY_ONLY, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import wait_for_event
@@ -249,9 +250,7 @@ async def hooked(hooks: Sequence[Hook], cluster: str, report: EventSink) -> Asyn
     tasks = [asyncio.create_task(caller.run()) for caller in callers]
 
     def add_event(event: RingEvent) -> None:
-        for caller, task in zip(callers, tasks, strict=True):
-            if task.done():
-                task.result()  # the task ends early only because of a bug, so raise its exception
+        for caller in callers:
             caller.add(event)
 
     try:
@@ -273,6 +272,7 @@ class _Caller:
         self._hook = hook
         self._cluster = cluster
         self._report = report
+        self._bugs = BugLog(report)
         self._pending: list[RingEvent] = []
         self._wake = asyncio.Event()
         self._closed = asyncio.Event()
@@ -280,9 +280,10 @@ class _Caller:
 
     def add(self, event: RingEvent) -> None:
         """Queue an event if it matches the hook's filters."""
-        if self._hook.matches(event):
-            self._pending.append(event)
-            self._wake.set()
+        with self._bugs.contained("the filter of a hook"):
+            if self._hook.matches(event):
+                self._pending.append(event)
+                self._wake.set()
 
     def close(self) -> None:
         """Make `run` deliver the pending events immediately and return."""
@@ -311,5 +312,7 @@ class _Caller:
             if not self._failed:
                 self._report(Note(text=f"A hook failed: {error.what}. Its events will be sent with the next call."))
             self._failed = True
+        except Exception as error:  # these events are dropped, because they would make each later call fail too
+            self._bugs.record("the call of a hook", error)
         else:
             self._failed = False

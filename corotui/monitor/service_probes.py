@@ -18,6 +18,7 @@ from corotui.cluster.reading import Unread
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
 from corotui.monitor import client_probe, port_check
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.model import ClientAttempt, Ring
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.service_query import OpenShell
@@ -152,8 +153,9 @@ def with_attempts(ring: Ring, attempts: Mapping[str, ClientAttempt]) -> Ring:
 class ProbeWatch:
     """Repeats the probes in the background while a cluster is monitored."""
 
-    def __init__(self, services: Sequence[ServiceChecks], shell: OpenShell) -> None:
+    def __init__(self, services: Sequence[ServiceChecks], shell: OpenShell, bugs: BugLog) -> None:
         self._shell = shell
+        self._bugs = bugs
         self._services = [service for service in services if service.probe]
         self._attempts: Mapping[str, ClientAttempt] = {}
         self._tried: Mapping[str, Sequence[str]] = {}
@@ -167,14 +169,16 @@ class ProbeWatch:
         started = _started(ring.pacemaker)
         is_current = started == self._tried
         if self._task is not None and self._task.done():
-            self._task.result()  # it fails only because of a bug
             self._task = None
         if self._task is None and (not is_current or time.monotonic() >= self._due):
             self._task = asyncio.create_task(self._try(ring))
         return with_attempts(ring, self._attempts) if is_current else ring
 
     async def _try(self, ring: Ring) -> None:
-        self._attempts = await try_services(ring, self._services, self._shell)
+        attempts: Mapping[str, ClientAttempt] = {}
+        with self._bugs.contained("the probes of the services"):
+            attempts = await try_services(ring, self._services, self._shell)
+        self._attempts = attempts
         self._tried = _started(ring.pacemaker)
         self._due = time.monotonic() + _INTERVAL
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Purpose
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.model import Ring, RunningOperation
 from corotui.monitor.pacemaker.findings import PacemakerChecks
 from corotui.monitor.proxmox_ha import HaStatus
@@ -34,8 +35,9 @@ PATIENCE = 1.0  # seconds that a query may take before a node that is known to b
 class ServiceWatch:
     """The last state of Pacemaker or Proxmox HA."""
 
-    def __init__(self, shell: OpenShell, on_update: Callable[[], None]) -> None:
+    def __init__(self, shell: OpenShell, on_update: Callable[[], None], bugs: BugLog | None = None) -> None:
         self._shell = shell
+        self._bugs = bugs or BugLog()
         self._on_update = on_update
         self._signaled = asyncio.Event()
         self._ring: Ring | None = None
@@ -97,7 +99,10 @@ class ServiceWatch:
         await self._has_state.wait()
         while True:
             assert self._ring is not None
-            self._answers = await query_replicas(replace(self._ring, pacemaker=self._pacemaker), self._cib, self._shell)
+            answers: Answers = {}
+            with self._bugs.contained("the query of the replication"):
+                answers = await query_replicas(replace(self._ring, pacemaker=self._pacemaker), self._cib, self._shell)
+            self._answers = answers
             if self._answers:
                 self._add_answers()
                 self._on_update()
@@ -124,7 +129,10 @@ class ServiceWatch:
 
     async def _find_blocked(self) -> None:
         if self._scheduler is None or self._is_scheduler_outdated:
-            self._scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
+            scheduler = None
+            with self._bugs.contained("the query of the scheduler"):
+                scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
+            self._scheduler = scheduler
             self._is_scheduler_outdated = False
             self._on_update()
 

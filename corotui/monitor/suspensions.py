@@ -12,6 +12,9 @@ LONGEST_PAUSE: Final = 3.0
 LATE_REPORT: Final = 3.0
 """Seconds in which a node answers, once monitoring has resumed or has learned that the node has changed."""
 _CATCHING_UP = 10.0  # seconds in which the nodes' queued reports arrive, and lost connections are opened again
+_LONGEST_STALL = 30.0  # seconds
+_BUSY_SHARE = 0.03  # of the time; at a load of 30 on two processors, a process that never waits gets twice as much
+_LEAST_WORK = 0.1  # seconds of processor time
 
 
 def longest_pause(interval: float) -> float:
@@ -45,6 +48,33 @@ class Suspensions:
         missed = Period(self._suspended_at, self._resumed_at)
         self._suspended_at = None
         return missed
+
+
+class Gaps:
+    """Finds the gaps in monitoring, in which this machine was suspended or could not reach a node.
+
+    On an overloaded machine, an automatic diagnosis can delay the cluster states for as long. That is not a gap: the
+    connections stay open, and each report arrives. The processor time shows that this process kept running.
+    """
+
+    def __init__(self, longest: float) -> None:
+        self._longest = longest
+        self._reached_at = -inf
+        self._worked = 0.0
+        self._was_offline = False
+
+    def ends_with(self, *, is_reachable: bool, now: float, worked: float) -> bool:
+        """Note a cluster state, and return True if it is the first after a gap. `worked` is the processor time."""
+        if not is_reachable:
+            self._was_offline = True
+            return False
+        pause = now - self._reached_at
+        kept_running = pause <= _LONGEST_STALL and worked - self._worked >= max(_LEAST_WORK, _BUSY_SHARE * pause)
+        is_gap = pause > self._longest and (self._was_offline or not kept_running)
+        self._reached_at = now
+        self._worked = worked
+        self._was_offline = False
+        return is_gap
 
 
 class LateReports:

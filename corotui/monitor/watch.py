@@ -11,6 +11,7 @@ from functools import partial
 
 from corotui.cluster.events import Purpose
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
@@ -40,6 +41,7 @@ async def watch(
     interval: float = 1.0,
     changes: ChangeTracker | None = None,
     stability: StabilityWatch | None = None,
+    bugs: BugLog | None = None,
 ) -> AsyncGenerator[Ring | RingEvent, None]:
     """Yield a Ring whenever nodes report, followed by the events since the previous Ring. Never ends.
 
@@ -52,14 +54,16 @@ async def watch(
     """
     if not expected.nodes:
         raise ValueError("cannot watch a cluster that has no nodes")
-    state = _WatchState(expected.nodes, connections.shell, stability)
+    bugs = bugs or BugLog()
+    state = _WatchState(expected.nodes, connections.shell, stability, bugs)
     pollers = [asyncio.create_task(_follow(connections, name, state, interval)) for name in expected.nodes]
     for poller in pollers:
         poller.add_done_callback(state.poller_ended)
     pollers.append(asyncio.create_task(state.services.run(expected.nodes[0])))
     pollers.append(asyncio.create_task(state.services.watch_replication()))
     if stability is not None:
-        pollers.append(asyncio.create_task(stability.run(connections.shell, state.wake)))
+        read_logs = partial(stability.run, connections.shell, state.wake)
+        pollers.append(asyncio.create_task(bugs.keep_running("the check of the stability", read_logs)))
     changes = changes or ChangeTracker(patient=True)
     try:
         await state.wait_for_first_answers()
@@ -83,7 +87,9 @@ async def watch(
 class _WatchState:
     """The last report or error from each monitored node."""
 
-    def __init__(self, expected: Sequence[str], shell: OpenShell, stability: StabilityWatch | None) -> None:
+    def __init__(
+        self, expected: Sequence[str], shell: OpenShell, stability: StabilityWatch | None, bugs: BugLog
+    ) -> None:
         self._stability = stability
         self._order = tuple(expected)
         self._reports: dict[str, NodeReport] = {}
@@ -93,7 +99,7 @@ class _WatchState:
         self._ids: dict[int, str] = {}  # node id -> name of the node that last reported it, for files without names
         self._changed = asyncio.Event()
         self._poller_ended = False
-        self.services = ServiceWatch(shell, self._changed.set)
+        self.services = ServiceWatch(shell, self._changed.set, bugs)
         """The state of Pacemaker or Proxmox HA."""
 
     def wake(self) -> None:

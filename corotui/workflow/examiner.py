@@ -27,6 +27,7 @@ from corotui.errors import is_known_error
 from corotui.monitor.change_record import damage_findings
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.store import recent_past, replication_history
+from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.stability.model import RECENT
 from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.fanout import Shells
@@ -60,6 +61,8 @@ class Examiner(Operations):
     agents: Agents = Agents.FENCE
     offers_failed_fixes: bool = False
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
+    may_log_in: bool = True
+    """False if the qnetd host must not be examined. Repeated logins that are refused lock accounts."""
     logs: IncidentReport = field(default=_NO_INCIDENTS, init=False)
     """The incidents and changes that the last search has found."""
     _unread_nodes: frozenset[str] = field(default=frozenset(), init=False)
@@ -150,7 +153,7 @@ class Examiner(Operations):
             is_conf_from_node=not self.directory.is_saved,
             ssh_optional=state.ssh_optional,
             agents=self.agents,
-            query_qnetd=partial(examine_qnetd, self.directory, state.cluster),
+            query_qnetd=self._query_qnetd,
             read_history=partial(replication_history, self.directory),
             declared=read_declarations(self.directory),
             stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
@@ -158,6 +161,11 @@ class Examiner(Operations):
             on_gathered=on_early,
         )
         return assessed(found)
+
+    async def _query_qnetd(self, host: str, cluster_name: str) -> QnetdReport:
+        if not self.may_log_in:
+            return QnetdReport(host, "an automatic diagnosis does not log in; run `corotui doctor`")
+        return await examine_qnetd(self.directory, self.state.cluster, host, cluster_name)
 
     def _case(self, found: Examination) -> Case:
         """Return the examination with what the cluster directory and a recent network probe add."""

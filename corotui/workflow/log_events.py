@@ -13,12 +13,14 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.event_kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.fill import LONGEST
 from corotui.monitor.history.store import RingHistory, read_history
 from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.suspensions import Gaps
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -105,11 +107,11 @@ class LogEventReader(Operations):
 class LiveLogEvents:
     """Reads the logs after each change of the cluster. An unchanged cluster causes no reads."""
 
-    def __init__(self, reader: LogEventReader, *, record: bool) -> None:
+    def __init__(self, reader: LogEventReader, bugs: BugLog, *, record: bool) -> None:
+        self._bugs = bugs
         self._reader = reader
         self._record = record
         self._ring: Ring | None = None
-        self._seen_at = 0.0
         self._monitored_since = 0.0
         self._changed = asyncio.Event()
         self._changed_at = 0.0
@@ -127,13 +129,12 @@ class LiveLogEvents:
 
         Monitoring counts as interrupted if no node responds for `longest_pause` seconds.
         """
+        gaps = Gaps(longest_pause)
         task = asyncio.create_task(self._follow())
         try:
             async for change in changes:
-                if task.done():
-                    task.result()  # the task ends early only because of a bug, so raise its exception
                 if isinstance(change, Ring):
-                    self._observe(change, longest_pause)
+                    self._observe(change, gaps)
                     yield change
                 else:
                     self._add(change)
@@ -143,12 +144,10 @@ class LiveLogEvents:
             task.cancel()
             await asyncio.wait([task])
 
-    def _observe(self, ring: Ring, longest_pause: float) -> None:
+    def _observe(self, ring: Ring, gaps: Gaps) -> None:
         now = time.time()
-        if ring.any_reachable:
-            if now - self._seen_at > longest_pause:
-                self._monitored_since = now
-            self._seen_at = now
+        if gaps.ends_with(is_reachable=ring.any_reachable, now=now, worked=time.process_time()):
+            self._monitored_since = now
         if self._ring is not None and _signs_of_fencing(ring) != _signs_of_fencing(self._ring):
             self._request_read()
         if self._reading is not None and not self._reading[0] <= set(_readable_nodes(ring)):
@@ -161,13 +160,27 @@ class LiveLogEvents:
         self._changed.set()
 
     def _add(self, event: RingEvent) -> None:
-        """Queue an event. A departure that may be a fencing waits for the logs, and so do the events after it."""
-        self._waiting.append(event)
+        """Queue an event. One that may be a fencing, or follow one, waits for the logs. So do the events after it."""
         looks_like_exit = event.kind is EventKind.NODE_LEFT or event.fields.cause is EventCause.COROSYNC_EXITED
-        if looks_like_exit:
+        has_pacemaker = self._ring is not None and self._ring.pacemaker is not None
+        needs_logs = looks_like_exit or (has_pacemaker and self._may_follow_fencing(event))
+        self._waiting.append(event)
+        if needs_logs:
             self._request_read()
-        if looks_like_exit and self._held_at is None and self._ring is not None and self._ring.pacemaker is not None:
+        if needs_logs and has_pacemaker and self._held_at is None:
             self._held_at = self._changed_at
+
+    def _may_follow_fencing(self, event: RingEvent) -> bool:
+        """True if a lost node returns, and no fencing of it has been reported."""
+        if event.kind is not EventKind.NODE_JOINED:
+            return False
+        unexplained: set[str] = set()
+        for earlier in (*self._reported, *self._waiting):
+            if earlier.kind is EventKind.NODE_LOST:
+                unexplained.update(earlier.fields.nodes or ())
+            elif earlier.kind in (EventKind.NODE_FENCED, EventKind.NODE_JOINED):
+                unexplained.difference_update(earlier.fields.nodes or (earlier.node or "",))
+        return not unexplained.isdisjoint(event.fields.nodes or ())
 
     def _release(self) -> list[RingEvent]:
         if self._held_at is not None and self._read_at < self._held_at and time.time() < self._held_at + _LONGEST_HOLD:
@@ -175,7 +188,8 @@ class LiveLogEvents:
         self._held_at = None
         # The reported events are included so that only the first departure of a fenced node is corrected.
         events = self._found.corrected([*self._reported, *self._waiting])[len(self._reported) :]
-        events += self._found.missing_from(self._reported)
+        for logged in self._found.missing_from(self._reported):
+            events.insert(_position_of(logged, events), logged)
         self._found = replace(self._found, events=())
         self._waiting = []
         self._reported = [*self._reported, *events][-MAX_RING_EVENTS:]
@@ -192,7 +206,8 @@ class LiveLogEvents:
                 can_fence = self._ring is not None and _can_fence(self._ring)
                 pauses = list(_PAUSES if can_fence else _PAUSES[:1])
                 self._changed.clear()
-            await self._read()
+            with self._bugs.contained("the search for fencings"):
+                await self._read()
             if self._held_at is None:
                 await asyncio.sleep(_SHORTEST_PAUSE)
 
@@ -219,6 +234,14 @@ class LiveLogEvents:
         self._found = replace(found, events=tuple(event for event in events if event.kind not in HISTORY_ONLY))
         self._read_at = began
         await self._reader.keep(replace(found, events=tuple(events), corrections=recoveries), record=self._record)
+
+
+def _position_of(logged: RingEvent, events: Sequence[RingEvent]) -> int:
+    """Return where an event from the logs belongs: at the end, but before a later return of its node."""
+    for position, event in enumerate(events):
+        if event.kind is EventKind.NODE_JOINED and logged.node in (event.fields.nodes or ()) and logged.at <= event.at:
+            return position
+    return len(events)
 
 
 def _signs_of_fencing(ring: Ring) -> object:

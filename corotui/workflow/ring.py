@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import field, replace
+from functools import cached_property
 
 from corotui.changes.failover_test.record import read_failover
 from corotui.classes import dataclass
@@ -17,6 +18,7 @@ from corotui.engine.record.recorder import close_ended_elsewhere
 from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
 from corotui.memory import release_memory
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.change_record import newest_record
 from corotui.monitor.event_kinds import EventSource
 from corotui.monitor.events import ChangeTracker
@@ -32,7 +34,7 @@ from corotui.monitor.service_probes import ProbeWatch
 from corotui.monitor.service_query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
-from corotui.monitor.suspensions import LATE_REPORT, LateReports, longest_pause
+from corotui.monitor.suspensions import LATE_REPORT, Gaps, LateReports, longest_pause
 from corotui.monitor.watch import watch as watch_ring
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.cib_history import OperationResult
@@ -63,6 +65,10 @@ class WatchedRing(Operations):
     local: LocalState
     diagnoses_unasked: bool = field(default=False, init=False)
     """True if a symptom starts a diagnosis in the background."""
+
+    @cached_property
+    def _bugs(self) -> BugLog:
+        return BugLog(self.store.report)
 
     @property
     def log_events(self) -> LogEventReader:
@@ -109,13 +115,16 @@ class WatchedRing(Operations):
         """
         expected = self.expected_ring
         connections = await self.shells.connections()
-        changes = watch_ring(connections, expected, interval=interval, changes=tracker, stability=stability)
+        changes = watch_ring(
+            connections, expected, interval=interval, changes=tracker, stability=stability, bugs=self._bugs
+        )
         if self.diagnoses_unasked:
             changes = unasked.added_to(changes)
         disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         has_services = asyncio.Event()
         late = LateReports()
+        gaps = Gaps(longest_pause(interval))
         unfinished = UnfinishedWatch(self.directory)
         filling = self._filling(expected, has_services, late) if record else disabled
         reached_at = time.time()
@@ -124,7 +133,7 @@ class WatchedRing(Operations):
             recorder if record else disabled as record_change,
             filling as fill_gap_since,
             aclosing(changes),
-            aclosing(ProbeWatch(self.state.cluster.services, connections.shell)) as probes,
+            aclosing(ProbeWatch(self.state.cluster.services, connections.shell, self._bugs)) as probes,
         ):
             async for seen in changes:
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late.until else seen
@@ -139,12 +148,15 @@ class WatchedRing(Operations):
                     self.store.update(ring=self._with_outside_changes(change))
                     if not are_services_unread(change):
                         has_services.set()
+                    was_gap = gaps.ends_with(
+                        is_reachable=change.any_reachable, now=time.time(), worked=time.process_time()
+                    )
+                    if was_gap and not is_first:
+                        late.begin(time.time())
                     if change.any_reachable:
-                        # A long pause means that this machine was suspended or offline.
+                        # The history has a gap after any long pause, even if this machine was only overloaded.
                         if time.time() - reached_at > longest_pause(interval):
                             fill_gap_since(reached_at)
-                            if not is_first:
-                                late.begin(time.time())
                         if any(view.is_outdated for view in change.nodes):
                             late.extend(time.time())
                         reached_at = time.time()
@@ -159,7 +171,7 @@ class WatchedRing(Operations):
         If the nodes or corosync.conf change, the watch restarts. It first waits for the operation that changes them to
         finish, whether that runs in this process or in another.
         """
-        live = LiveLogEvents(self.log_events, record=record)
+        live = LiveLogEvents(self.log_events, self._bugs, record=record)
         collect_at = time.monotonic() + _COLLECTION
         async with (
             aclosing(self._restarting_changes(interval, record=record)) as observed,
@@ -176,7 +188,7 @@ class WatchedRing(Operations):
         tracker = ChangeTracker(patient=True, interval=interval)
         stored = await asyncio.to_thread(recent_past, self.directory, RECENT)
         stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT, stored, interval)
-        unasked = UnaskedDiagnosis(self.store, self.directory, self.shells)
+        unasked = UnaskedDiagnosis(self.store, self.directory, self.shells, self._bugs)
         while self.state.node_names:
             expected_by = _expectation_inputs(self.state)
             watched = self._changes(interval, record=record, tracker=tracker, stability=stability, unasked=unasked)
@@ -202,7 +214,11 @@ class WatchedRing(Operations):
         tasks: list[asyncio.Task[None]] = []
 
         def begin(since: float) -> None:
-            tasks.append(asyncio.create_task(fill(since)))
+            tasks.append(asyncio.create_task(try_fill(since)))
+
+        async def try_fill(since: float) -> None:
+            with self._bugs.contained("the search for missed events"):
+                await fill(since)
 
         async def fill(since: float) -> None:
             resumed_at = time.time()
@@ -229,9 +245,7 @@ class WatchedRing(Operations):
         finally:
             for task in tasks:
                 task.cancel()
-            for result in await asyncio.gather(*tasks, return_exceptions=True):
-                if isinstance(result, Exception):
-                    raise result
+            await asyncio.gather(*tasks, return_exceptions=True)
 
     async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
         """Yield the recent cluster log lines of all nodes and then every new line, until the generator is closed."""

@@ -1,7 +1,8 @@
 """Diagnoses the monitored cluster in the background when a symptom appears.
 
 This is not an operation: it blocks no key, and any operation cancels it. It never logs in or prompts, because it uses
-only the connections that the monitor has. It runs no resource agent and no fence agent.
+only the connections that the monitor has. So it does not examine the qnetd host. It runs no resource agent and no fence
+agent.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, Findi
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import outgoing_text
 from corotui.directory.directory import Directory
-from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.errors import is_known_error, known_errors
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.event_kinds import EventFields, EventKind
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import RECENT as LAST_HOUR
@@ -32,6 +34,7 @@ from corotui.workflow.operations import Operations
 if TYPE_CHECKING:
     from corotui.diagnosis.doctor.guidance import Diagnosis
 
+_WORK = "the automatic diagnosis"
 _MAX_EVENTS = 5  # for one diagnosis
 _MAX_TEXT = 400  # characters
 
@@ -42,6 +45,7 @@ class UnaskedDiagnosis(Operations):
 
     directory: Directory
     shells: NodeShells
+    bugs: BugLog
     _schedule: DiagnosisSchedule = field(default_factory=DiagnosisSchedule, init=False)
     _task: asyncio.Task[None] | None = field(default=None, init=False)
     _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
@@ -58,7 +62,10 @@ class UnaskedDiagnosis(Operations):
                 async for change in changes:
                     yield change
                     if isinstance(change, Ring) and self.state.ring is not None:
-                        for event in self._observe(self.state.ring):
+                        events = []
+                        with self.bugs.contained(_WORK):
+                            events = self._observe(self.state.ring)
+                        for event in events:
                             yield event
         finally:
             if self._task is not None:
@@ -68,10 +75,7 @@ class UnaskedDiagnosis(Operations):
     def _observe(self, ring: Ring) -> list[RingEvent]:
         """Start or cancel a diagnosis as the new state requires. Return an event for each newly diagnosed problem."""
         if self._task is not None and self._task.done():
-            finished = self._task
             self._task = None
-            if not finished.cancelled():
-                finished.result()  # it fails only because of a bug
         events = self._take_result(ring)
         symptoms = symptoms_of(ring)
         if not symptoms:
@@ -85,7 +89,7 @@ class UnaskedDiagnosis(Operations):
             if self._task is not None:
                 self._task.cancel()
         elif self._task is None and self._is_due(symptoms):
-            self._task = asyncio.create_task(self._diagnose(symptoms))
+            self._task = asyncio.create_task(self._try_diagnosis(symptoms))
         return events
 
     def _is_undisturbed(self, ring: Ring) -> bool:
@@ -103,23 +107,27 @@ class UnaskedDiagnosis(Operations):
         has_fault = bool(symptoms) or (diagnosis is not None and bool(diagnosis.problems))
         return has_fault and self._schedule.start_refresh(time.monotonic() - ended_at)
 
-    async def _diagnose(self, symptoms: Symptoms) -> None:
+    async def _try_diagnosis(self, symptoms: Symptoms) -> None:
+        try:
+            await self._diagnose()
+        except Exception as error:
+            self._tried = (symptoms, time.monotonic())
+            if not is_known_error(error):
+                self.bugs.record(_WORK, error)
+                return
+            what = known_errors(error)[0].what
+            self.store.report(Note(text=f"The automatic diagnosis failed: {what} Run `corotui doctor` to try again."))
+
+    async def _diagnose(self) -> None:
         await asyncio.to_thread(import_module, "corotui.workflow.examiner")  # a healthy cluster never needs it
         from corotui.diagnosis.doctor.examine import Agents
         from corotui.diagnosis.doctor.incident_findings import RECENT
         from corotui.workflow.examiner import Examiner
 
-        examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE)
+        examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE, may_log_in=False)
         # A fault began after the cluster was last healthy. Without this limit, each new fault would cost more.
         period = min(RECENT, time.time() - self._healthy_at + LAST_HOUR)
-        try:
-            await examiner.diagnose(await self.shells.connected(), period, is_urgent=True)
-        except (CorotuiError, ExceptionGroup) as error:
-            if not is_known_error(error):
-                raise
-            what = known_errors(error)[0].what
-            self.store.report(Note(text=f"The automatic diagnosis failed: {what} Run `corotui doctor` to try again."))
-            self._tried = (symptoms, time.monotonic())
+        await examiner.diagnose(await self.shells.connected(), period, is_urgent=True)
 
     def _show(self, diagnosis: Diagnosis) -> None:
         if diagnosis.replaces(self.state.diagnosis, self.state.ring):

@@ -79,10 +79,14 @@ async def test_failed_review_discards_the_earlier_result(workflow: SimpleNamespa
     assert queries.results.review is None
 
 
-async def test_bug_in_a_query_is_raised(workflow: SimpleNamespace) -> None:
+async def test_bug_in_a_query_is_reported_once_and_the_query_is_repeated(
+    workflow: SimpleNamespace, survived_bugs
+) -> None:
     workflow.resilience.review.side_effect = ExceptionGroup("", [KeyError()])
-    with pytest.raises(ExceptionGroup):
-        await observe(BackgroundQueries(workflow, HOUR, ignore_event), RUNNING, 0, SETTLED, SETTLED + 1)
+    notes = []
+    await observe(BackgroundQueries(workflow, HOUR, notes.append), RUNNING, 0, SETTLED, 1e12)
+    assert (workflow.resilience.review.call_count, len(notes)) == (2, 1)
+    assert survived_bugs.pop() is workflow.resilience.review.side_effect
 
 
 async def test_review_can_be_disabled(workflow: SimpleNamespace) -> None:

@@ -222,3 +222,27 @@ def test_checksums_are_not_redacted() -> None:
 
 
 SUM = "0123456789abcdef" * 8
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "Started run-p7-i8.service - [systemd-run] /usr/local/bin/tool -uroot -pExample999.",
+        "node1 systemd[1]: Started run-u7.service - /usr/local/bin/tool -uroot -pExample999.",
+        "node1 systemd[1]: Started /usr/local/bin/tool -uroot -pExample999.",
+        "Failed to start /usr/local/bin/tool Example999.",
+        'Stopping backup.timer - "/opt/my tools/tool" Example999...',
+    ],
+)
+def test_arguments_in_the_description_of_a_transient_unit_are_redacted(line: str) -> None:
+    redacted = redact(line)
+    assert "Example999" not in redacted
+    assert "/tool" in redacted
+    assert redact(redacted) == redacted
+
+
+@pytest.mark.parametrize(
+    "line", ["Started corosync.service - Corosync Cluster Engine.", '"Started a.service - /bin/true." is on node1']
+)
+def test_other_descriptions_of_units_are_kept(line: str) -> None:
+    assert redact(line) == line

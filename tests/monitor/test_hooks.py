@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -22,6 +23,7 @@ from corotui.monitor.event_kinds import HISTORY_ONLY, EventFields, EventKind
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
 from corotui.monitor.model import RingEvent
+from corotui.ssh.fanout import attempts
 
 LOST = legacy_event(0.0, "node3 vanished", Severity.WARNING, "node3", "no leave message, 2 members, quorum")
 JOINED = legacy_event(9.0, "node3 joined", Severity.INFO, "node3")
@@ -227,3 +229,16 @@ def test_hook_without_filters_gets_no_kind_that_is_newer_than_0_4_0() -> None:
     released = next(line for line in interface.splitlines() if "'cluster-merged'" in line)
     for kind in set(EventKind) - HISTORY_ONLY:
         assert Hook().matches(RingEvent(0.0, kind, Severity.ERROR, "node2", EventFields())) == (f"'{kind}'" in released)
+
+
+async def test_bug_in_a_call_does_not_keep_later_events_from_the_hook(monkeypatch, survived_bugs) -> None:
+    send = AsyncMock(side_effect=[KeyError(), None])
+    monkeypatch.setattr("corotui.monitor.hooks.call", send)
+    async with hooked([Hook(("page",), wait=0, interval=0)], "db", ignore_event) as add_event:
+        add_event(LOST)
+        async for _ in attempts(30, 0.01):
+            if send.called:
+                break
+        add_event(JOINED)
+    assert send.call_count == 2
+    assert isinstance(survived_bugs.pop(), KeyError)

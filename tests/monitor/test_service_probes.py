@@ -19,6 +19,7 @@ from corotui.cluster.model import ProbeHealth, ServiceChecks
 from corotui.cluster.reading import Unread
 from corotui.errors import NodeUnreachableError
 from corotui.monitor import client_probe, port_check
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.service_probes import ProbeWatch, try_services, with_attempts
 from corotui.monitor.symptoms import symptoms_of
@@ -70,7 +71,7 @@ async def test_probe_command_runs_only_on_request(tmp_path, runs_commands: bool)
 
 
 async def test_monitor_drops_a_result_when_the_service_moves(server) -> None:
-    async with aclosing(ProbeWatch(checks(server), no_shell)) as watch:
+    async with aclosing(ProbeWatch(checks(server), no_shell, BugLog())) as watch:
         async for _ in attempts(30, 0.01):
             if watch.added_to(RING).clients:
                 break

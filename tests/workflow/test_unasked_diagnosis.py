@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -196,3 +197,56 @@ async def test_node_on_which_sudo_was_refused_is_not_tried_again(scene: Scene) -
     refused = replace(ring.nodes[0], reachable=False, sudo_advice="Enter the password.")
     scene.workflow.update(ring=replace(ring, nodes=(refused, *ring.nodes[1:])))
     assert list((await scene.workflow.shells.connected()).ok) == ["node2", "node3"]
+
+
+async def test_bug_in_the_diagnosis_is_reported_once_and_monitoring_continues(scene: Scene, survived_bugs) -> None:
+    doctor = SlowDoctor()
+    doctor.error = KeyError("node3")
+    doctor.may_end.set()
+    notes = []
+    scene.workflow.subscribe(lambda _: None, notes.append)
+    scene.stop_node3()
+    async with scene.watching():
+        await scene.until(lambda: doctor.calls)
+        scene.nodes["node2"].stopped()
+        await scene.until(lambda: len(doctor.calls) == 2)
+        await scene.several_polls()
+    assert survived_bugs.pop() is doctor.error
+    assert sum(getattr(note, "is_warning", False) for note in notes) == 1
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        "corotui.workflow.unasked_diagnosis.diagnosed_event",
+        "corotui.workflow.ring.fill_last_gap",
+        "corotui.workflow.log_events.LogEventReader.read",
+        "corotui.monitor.history.record.make_sample",
+        "corotui.monitor.service_watch.query_replicas",
+        "corotui.monitor.service_watch.query_blocked",
+        "corotui.monitor.stability.watch.logged_past",
+    ],
+)
+async def test_bug_in_background_work_does_not_end_monitoring(
+    scene: Scene, monkeypatch, survived_bugs, function
+) -> None:
+    monkeypatch.setattr(function, Mock(side_effect=KeyError(function)))
+    monkeypatch.setattr("corotui.monitor.service_watch.SETTLED", 0.01)
+    async with scene.watching():
+        await scene.several_polls()
+        scene.stop_node3()
+        await scene.until(lambda: survived_bugs)
+        scene.heal()
+        await scene.several_polls()
+        await scene.until(lambda: scene.workflow.state.ring.healthy)
+    survived_bugs.clear()
+
+
+async def test_diagnosis_does_not_log_in_to_the_qnetd_host(scene: Scene, monkeypatch) -> None:
+    monkeypatch.setattr("corotui.workflow.examiner.examine_qnetd", Mock(side_effect=AssertionError))
+    doctor = SlowDoctor()
+    scene.stop_node3()
+    async with scene.watching():
+        await scene.until(lambda: doctor.calls)
+        report = await doctor.calls[0]["query_qnetd"]("192.0.2.9", "ring")
+    assert report.error

@@ -9,7 +9,8 @@ from math import inf
 
 from corotui.cli.exporter.series import BackgroundResults
 from corotui.cluster.events import EventSink, Note
-from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.errors import is_known_error, known_errors
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.event_kinds import FROM_LOGS
 from corotui.monitor.model import Ring, RingEvent
 from corotui.workflow.workflow import Workflow
@@ -72,6 +73,7 @@ class BackgroundQueries:
     def __init__(self, workflow: Workflow, review_interval: float | None, report: EventSink) -> None:
         self._workflow = workflow
         self._report = report
+        self._bugs = BugLog(report)
         self._schedule = None if review_interval is None else ReviewSchedule(review_interval)
         self._tasks: list[asyncio.Task[None]] = []
         self._logs_due = -inf
@@ -79,10 +81,8 @@ class BackgroundQueries:
         """Always replaced as a whole, so that the server's thread can read it."""
 
     def observe(self, ring: Ring, now: float) -> None:
-        """Start the queries that are due at this monotonic time. Raises the exception of a query that had a bug."""
-        for task in [task for task in self._tasks if task.done()]:
-            self._tasks.remove(task)
-            task.result()
+        """Start the queries that are due at this monotonic time."""
+        self._tasks = [task for task in self._tasks if not task.done()]
         if self._schedule is not None and self._schedule.is_due(ring, now):
             self._schedule.begin(now)
             self._tasks.append(asyncio.create_task(self._review(self._schedule)))
@@ -110,8 +110,8 @@ class BackgroundQueries:
         review = None
         try:
             review = await self._workflow.resilience.review()
-        except (CorotuiError, ExceptionGroup) as error:
-            self._warn("The review failed", error)
+        except Exception as error:
+            self._warn("the review", "The review failed", error)
         self.results = replace(self.results, review=review, reviewed_at=time.time())
         schedule.end(time.monotonic())
 
@@ -119,8 +119,10 @@ class BackgroundQueries:
         """Find the fencings that happened while the exporter was stopped or could not reach a node."""
         try:
             found = await self._workflow.ring.log_events.read(time.time() - _LOOK_BACK, nodes)
-        except (CorotuiError, ExceptionGroup) as error:
-            self._warn("Fencings may be missed, because the logs cannot be read", error)
+        except Exception as error:
+            self._warn(
+                "the search for earlier fencings", "Fencings may be missed, because the logs cannot be read", error
+            )
             self._logs_due = min(self._logs_due, now + SHORTEST_PAUSE)
             self.results = replace(self.results, can_read_logs=False)
             return
@@ -128,7 +130,8 @@ class BackgroundQueries:
             self.add_event(event)
         self.results = replace(self.results, can_read_logs=True)
 
-    def _warn(self, what: str, error: Exception) -> None:
+    def _warn(self, work: str, what: str, error: Exception) -> None:
         if not is_known_error(error):
-            raise error
+            self._bugs.record(work, error)
+            return
         self._report(Note(text=f"{what}: {known_errors(error)[0].what}", is_warning=True))

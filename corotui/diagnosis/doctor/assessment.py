@@ -24,7 +24,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.redaction import REDACTED
 from corotui.cluster.subject import Part, Role, subjects_on
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes, part_of
 
@@ -96,7 +97,7 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
     Among equals, the earlier finding wins. More findings may be added to the result, which is then assessed again.
     With `keeps_all`, every explained finding stays as an effect.
     """
-    ranked = sorted((_with_subjects(finding) for finding in findings), key=_position)
+    ranked = sorted((_with_subjects(_without_redacted_fixes(finding)) for finding in findings), key=_position)
     roots = _find_roots(ranked)
     explained: dict[int, list[Finding]] = {}
     for index, root_index in enumerate(roots):
@@ -127,6 +128,18 @@ def is_active(finding: Finding) -> bool:
 
 def _share_link(first: Finding, second: Finding) -> bool:
     return not first.links or not second.links or not set(first.links).isdisjoint(second.links)
+
+
+def _without_redacted_fixes(finding: Finding) -> Finding:
+    """Log lines are redacted when they are read. A command with such a value would act on the wrong object."""
+    remedies = []
+    for remedy in finding.remedies:
+        if any(REDACTED in line for line in remedy.commands):
+            manual = "corotui cannot run this fix, because a part of a name looks like a secret and was left out."
+            remedies.append(Remedy(remedy.title, remedy.node, manual=f"{manual} Look up the name, and do it manually."))
+        else:
+            remedies.append(remedy)
+    return finding if tuple(remedies) == finding.remedies else replace(finding, remedies=tuple(remedies))
 
 
 def _with_subjects(finding: Finding) -> Finding:

@@ -15,6 +15,7 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import write_error
 from corotui.directory.lock import lock_file
 from corotui.errors import CorotuiError
+from corotui.monitor.bug_log import BugLog
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.store import (
     SAME_EVENT,
@@ -53,14 +54,8 @@ async def recording(
     """
     recorder = _Recorder(directory, expected, interval, report)
     writer = asyncio.create_task(recorder.run())
-
-    def keep(change: Ring | RingEvent) -> None:
-        if writer.done():
-            writer.result()  # the writer ends early only because of a bug, so raise its exception
-        recorder.add(change)
-
     try:
-        yield keep
+        yield recorder.add
     finally:
         recorder.close()
         await writer
@@ -74,6 +69,7 @@ class _Recorder:
         self._directory = directory
         self._expected = expected
         self._report = report
+        self._bugs = BugLog(report)
         self._longest_pause = longest_pause(interval)
         self._history: RingHistory | None = None
         self._lock: int | None = None  # only the holder writes; the kernel releases the lock if the process dies
@@ -134,6 +130,10 @@ class _Recorder:
             except (CorotuiError, sqlite3.Error) as error:
                 self._pending = [*changes, *self._pending][-_MAX_PENDING:]
                 self._report_failure(error)
+                continue
+            except Exception as error:  # these items are dropped, because they would make each later write fail too
+                self._bugs.record("the recording of the history", error)
+                self._since = time.time()  # the history must not claim to be complete for the dropped time
                 continue
             if self._failed:
                 self._failed = False

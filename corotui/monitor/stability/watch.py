@@ -109,6 +109,10 @@ class StabilityWatch:
                 pause = _FOLLOW_UP if was_signaled else _ROUTINE
                 if was_signaled:
                     await asyncio.sleep(_SETTLE)
+        except Exception:
+            self._logged = None  # the stability is unknown until the logs have been read again
+            self._signaled.set()
+            raise
         finally:
             for read in self._reads.values():
                 read.cancel()

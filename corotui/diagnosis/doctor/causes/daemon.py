@@ -20,6 +20,7 @@ from corotui.cluster.finding import (
     Severity,
 )
 from corotui.cluster.phrasing import format_age, format_clock, format_list
+from corotui.cluster.redaction import REDACTED
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.constants import CONF_DIR, CONF_PATH, STATE_DIR
 from corotui.conf.document import parse
@@ -545,6 +546,14 @@ def _failure_location(failure: StartFailure) -> str:
     return failure.subject if failure.subject.startswith("/") else ""
 
 
+def _log_directory(node: NodeEvidence, failure: StartFailure) -> str:
+    """Return the missing directory of the log file, or "". The message may have lost a part of it to redaction."""
+    for path, state in node.directories.items():
+        if state == "missing" and path not in (STATE_DIR, CONF_DIR):
+            return path
+    return "" if REDACTED in failure.text else failure.subject.rpartition("/")[0]
+
+
 def _explain_failure(
     context: DiagnosisContext, node: NodeEvidence, failure: StartFailure
 ) -> tuple[str, str, tuple[Remedy, ...]]:
@@ -566,7 +575,7 @@ def _explain_failure(
                 _conf_remedy(context, node),
             )
         case start_reasons.LOG:
-            path = failure.subject.rpartition("/")[0]
+            path = _log_directory(node, failure)
             return (
                 f"{path or 'The log directory'} is missing on {name}.",
                 "corosync does not start if it cannot open its log file.",
