@@ -19,7 +19,6 @@ from corotui.monitor.pacemaker.failures import (
     stated_reason,
 )
 from corotui.monitor.pacemaker.host import RequiredUnit
-from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
 from corotui.monitor.pacemaker.view import PacemakerView
 from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.resource import Resource
@@ -38,7 +37,8 @@ _LOOKS = {
 
 def correction(view: PacemakerView, resource: Resource) -> str:
     """Return the steps that precede the cleanup of a resource; empty if no failure is recorded."""
-    failures = sorted(_relevant_failures(view, resource), key=lambda failure: failure.at)
+    # Probes come last. They also run on the nodes from which the resource is banned, which often lack its software.
+    failures = sorted(view.failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
     if not failures:
         return ""
     alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
@@ -88,16 +88,6 @@ def correction(view: PacemakerView, resource: Resource) -> str:
     if reasons[0]:
         return f"Find out why the agent reports {error} on {nodes}, with {log}. {own_log}"
     return f"Run {log} to see why the {first.task} failed, and correct that. {own_log}"
-
-
-def _relevant_failures(view: PacemakerView, resource: Resource) -> list[AgentAction]:
-    """A node that is excluded on purpose often lacks the software. Its probe matters only if nothing else failed."""
-    excluded = set()
-    for node in view.ordinary_nodes:
-        if any(obstacle.kind in DELIBERATE for obstacle in start_obstacles(view, resource, node)):
-            excluded.add(node.name)
-    failures = view.failures(resource)
-    return [item for item in failures if item.task != PROBE or item.node not in excluded] or failures
 
 
 def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, quotes: Sequence[Quote]) -> str:

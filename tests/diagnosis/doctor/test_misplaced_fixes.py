@@ -34,15 +34,14 @@ def test_fix_with_a_redacted_word_is_not_automatic() -> None:
     assert not finding.remedies[0].is_automatic
 
 
-async def test_failed_probe_on_a_banned_node_is_not_the_failure_to_correct() -> None:
-    ban = '<rsc_location id="ban" rsc="app" node="node3" score="-INFINITY"/></constraints>'
+async def test_failed_start_is_corrected_before_an_earlier_probe_on_another_node() -> None:
     probe = (
         '<lrm_rsc_op id="app_last_failure_0" operation_key="app_monitor_0" operation="monitor" on_node="node3" '
         'transition-key="6:26:7:e48781ae" exit-reason="" call-id="41" rc-code="5" op-status="7" interval="0" '
         'last-rc-change="1798376501"/>'
     )
     first = '<lrm_rsc_op id="app_last_0" operation_key="app_monitor_0"'
-    finding = about(await diagnose("agent-differs", ("</constraints>", ban), (first, probe + first)), "app")
+    finding = about(await diagnose("agent-differs", (first, probe + first)), "app")
     advice = " ".join(f"{remedy.title} {remedy.manual} {remedy.consequence}" for remedy in finding.remedies)
     assert "node2" in advice
     assert "on node3" not in advice
