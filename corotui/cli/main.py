@@ -11,7 +11,6 @@ from itertools import takewhile
 from corotui.cli import exit_codes
 from corotui.cli.definitions import COMMANDS, console_parser, help_parser
 from corotui.cli.output import Output, OutputError
-from corotui.directory.defect_file import save_traceback, traceback_text
 from corotui.errors import CorotuiError, UsageError, leaves
 
 _GENERAL_OPTIONS = (
@@ -157,6 +156,8 @@ def print_uncaught(out: Output) -> Iterator[None]:
 
 def report_internal_error(error: BaseException, out: Output) -> str:
     """Save the traceback to a file, print a message that refers to the file, and return the message."""
+    from corotui.directory.defect_file import save_traceback, traceback_text  # `--help` loads only what it needs
+
     path = save_traceback(error)
     if path is None:
         out.info_block(traceback_text(error))
