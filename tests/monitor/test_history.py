@@ -288,18 +288,20 @@ async def test_changes_during_monitoring_gap_are_stored_as_inferred_events(
     assert (events[0].source, events[0].fields.members) == (EventSource.INFERRED, NAMES[:2])
 
 
-async def test_unexpected_exception_in_recorder_propagates_to_the_watch(
-    directory: Directory, monkeypatch: pytest.MonkeyPatch
+async def test_recording_continues_after_an_unexpected_exception(
+    directory: Directory, monkeypatch: pytest.MonkeyPatch, survived_bugs: list[BaseException]
 ) -> None:
-    async def record_forever() -> None:
-        async with asyncio.timeout(20), recorder(directory) as record_change:
-            while True:
+    event = legacy_event(time.time(), "node3 left")
+    async with asyncio.timeout(20), recorder(directory) as record_change:
+        with monkeypatch.context() as patch:
+            patch.setattr(record, "make_sample", lambda *_: 1 / 0)
+            while not survived_bugs:
                 record_change(RING)
                 await asyncio.sleep(0.01)
-
-    monkeypatch.setattr(record, "make_sample", lambda *_: 1 / 0)
-    with pytest.raises(ZeroDivisionError):
-        await record_forever()
+        record_change(event)
+    assert isinstance(survived_bugs.pop(), ZeroDivisionError)
+    with RingHistory(directory) as history:
+        assert [item.text for item in history.events(0, time.time())] == [event.text]
 
 
 HEALTHY = merge_views([node_view(name, ring_id="1.a", down_count=0) for name in NAMES], EXPECTED)

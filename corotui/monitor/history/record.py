@@ -133,7 +133,7 @@ class _Recorder:
                 continue
             except Exception as error:  # these items are dropped, because they would make each later write fail too
                 self._bugs.record("the recording of the history", error)
-                self._since = time.time()  # the history must not claim to be complete for the dropped time
+                self._since = self._seen_at  # the history must not claim to be complete for the dropped time
                 continue
             if self._failed:
                 self._failed = False
