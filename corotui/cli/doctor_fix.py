@@ -29,13 +29,15 @@ from corotui.workflow.workflow import Workflow
 def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
     """Return the findings with the given finding code.
 
-    With `node`, keep only the findings and remedies that apply to that node.
+    With `node`, keep only the findings and remedies that apply to that node. A withheld remedy is selected too, so that
+    its plan shows the refusal and the flag that overrides it.
 
     Raises UsageError if no finding matches.
     """
     chosen = []
     for finding in findings:
-        remedies = tuple(remedy for remedy in finding.remedies if node is None or remedy.node in (node, None))
+        offered = [remedy.withheld or remedy for remedy in finding.remedies]
+        remedies = tuple(remedy for remedy in offered if node is None or remedy.node in (node, None))
         concerns_all = finding.node is None  # a cluster-wide finding may still have a remedy for this node
         is_selected = node in (None, finding.node) or (concerns_all and remedies)
         if finding.code == code and is_selected:

@@ -188,6 +188,15 @@ class Remedy:
     """Commands that corotui only shows: how to start the daemons without a rollout, or the steps of a manual fix."""
     undo: str = ""
     """A sentence with the commands that revert the remedy. It is shown only together with `commands`."""
+    backup_advice: str = field(default="", metadata=NOT_STORED)
+    """Only for a remedy that saves what the other remedies could destroy: what to do if it fails."""
+    withheld: Remedy | None = field(default=None, compare=False, metadata=NOT_STORED)
+    """The automatic remedy that this advice replaces. Its plan is refused, unless the operator overrides that."""
+
+    @property
+    def is_backup(self) -> bool:
+        """True if the remedy must have succeeded before any other remedy starts, on any node."""
+        return bool(self.backup_advice)
 
     @property
     def starts_daemon(self) -> bool:

@@ -1,7 +1,7 @@
 """Derive the JSON form and the JSON Schema of a dataclass from its fields, so that the two cannot differ.
 
-A field's name is its key and its docstring is its description. Field metadata (`json_key`, `TRANSIENT`) renames or
-omits a field. The stored history uses the same form.
+A field's name is its key and its docstring is its description. Field metadata (`json_key`, `TRANSIENT`,
+`NOT_STORED`) renames or omits a field. The stored history uses the same form.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from itertools import pairwise
 from types import NoneType, UnionType
 from typing import Any, Final, TypeVar, get_args, get_origin, get_type_hints
 
-from corotui.cluster.dataclass_json import decode, encode
+from corotui.cluster.dataclass_json import NOT_STORED, decode, encode
 
 _T = TypeVar("_T")
 _KEY = "json_key"
@@ -34,7 +34,7 @@ def json_key(key: str) -> Mapping[str, str]:
 @cache
 def _keys(kind: Any) -> Mapping[str, str]:  # Any: a dataclass
     """Map the field names of a dataclass to their JSON keys, omitting fields that are excluded from JSON."""
-    keys = {field.name: field.metadata.get(_KEY, field.name) for field in fields(kind)}
+    keys = {field.name: field.metadata.get(_KEY, field.name) for field in fields(kind) if field.metadata != NOT_STORED}
     return {name: key for name, key in keys.items() if key is not None}
 
 

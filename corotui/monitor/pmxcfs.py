@@ -145,6 +145,9 @@ def _daemon_findings(states: Mapping[str, Pmxcfs]) -> Iterator[Finding]:
         evidence = tuple(Evidence(states[name].error, name) for name in names if states[name].error)
         why = "Reading /etc/pve requires root privileges."
         yield Finding(Severity.WARNING, UNREADABLE, what, node=_only(names), why=why, evidence=evidence)
+    if names := [name for name, pmxcfs in states.items() if pmxcfs.is_sync_unread]:
+        what = f"It is unknown whether writes to /etc/pve hang on {joined(names)}, because the journal was not read."
+        yield Finding(Severity.INFO, UNREADABLE, what, node=_only(names))
 
 
 def _stopped(name: str, evidence: Evidence) -> Finding:

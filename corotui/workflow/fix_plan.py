@@ -8,6 +8,7 @@ from enum import Enum, auto
 from typing import Any
 
 from corotui.changes.config.model import Plan
+from corotui.changes.fix.merging import MergeProtection
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, RollOut
@@ -70,11 +71,13 @@ class FixPlan:
     warnings: tuple[str, ...] = ()
     assumed: Assumptions = field(default=NO_ASSUMPTIONS, compare=False, repr=False)
     """The state for which `remedy_impact` was predicted."""
+    backups: tuple[Remedy, ...] = ()
+    """The remedies that save what those of the findings could destroy."""
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
         """The remedies that copy a file to a node or run commands on it."""
-        return tuple(remedy for remedy in node_remedies(self.findings) if remedy.changes_node)
+        return (*self.backups, *(remedy for remedy in node_remedies(self.findings) if remedy.changes_node))
 
     @property
     def parts(self) -> tuple[Plan, ...]:
@@ -89,7 +92,8 @@ class FixPlan:
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
         """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
-        return (*self.refusals, *(refusal for part in self.parts for refusal in part.failed_checks))
+        of_parts = [refusal for part in self.parts for refusal in part.failed_checks if refusal not in self.refusals]
+        return (*self.refusals, *of_parts)
 
     @property
     def impact(self) -> Impact:
@@ -121,6 +125,19 @@ class FixPlan:
             "the packages to install": (self.installs, self.commands),
             "the impact": self.impact,
         }
+
+
+def with_protection(plan: FixPlan, protection: MergeProtection) -> FixPlan:
+    """Return the plan with backups as its first steps, and with the refusals and warnings that belong to them."""
+    commands = [(remedy.node or "", line) for remedy in protection.backups for line in remedy.commands]
+    return replace(
+        plan,
+        backups=protection.backups,
+        summary=(*protection.summary, *plan.summary),
+        commands=(*commands, *plan.commands),
+        refusals=(*plan.refusals, *protection.refusals),
+        warnings=(*plan.warnings, *protection.warnings),
+    )
 
 
 def installation_plan(state: WorkflowState, observed: Fingerprint, build: Sequence[str] = ()) -> FixPlan:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -20,12 +21,12 @@ from corotui.changes.fix.impact import (
     scenario_of,
     unstable_nodes,
 )
+from corotui.changes.fix.merging import protect_merge, reconnecting_remedies
 from corotui.changes.fix.notes import note_fixes
-from corotui.changes.fix.remedies import run_remedies
+from corotui.changes.fix.remedies import FixFailedError, FixResult, describe_results, run_remedies
 from corotui.classes import dataclass
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk
 from corotui.cluster.model import InstallMethod
-from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse
 from corotui.conf.edit import set_addresses
 from corotui.conf.summary import summarize
@@ -36,6 +37,7 @@ from corotui.engine.change import guard_without_journal
 from corotui.engine.guard import CHECK_FAILED, GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
+from corotui.engine.predict.inputs import is_proxmox
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.requests import ConfRequest
 from corotui.engine.status import RolloutStatus
@@ -74,6 +76,7 @@ from corotui.workflow.fix_plan import (
     runnable_remedies,
     service_request,
     stop_commands,
+    with_protection,
 )
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
@@ -146,7 +149,7 @@ class Fixes(Operations):
             refusals = setup_refusals(state)
             if all(refusal.override for refusal in refusals):  # the build's query needs the prerequisites
                 summary += await self.builds.describe_pending()
-            return FixPlan(
+            plan = FixPlan(
                 findings=findings,
                 installs=state.packages_to_install,
                 proposed_conf=proposed_conf,
@@ -157,6 +160,16 @@ class Fixes(Operations):
                 refusals=refusals,
                 warnings=warnings,
             )
+            return await self._with_merge_protection(plan) if state.is_proxmox else plan
+
+    async def _with_merge_protection(self, plan: FixPlan) -> FixPlan:
+        remedies = reconnecting_remedies(plan.findings)
+        if not remedies:
+            return plan
+        facts = self.state.facts
+        names = [name for name in self.state.node_names if name not in facts or is_proxmox(facts, name)]
+        key_path = summarize(self.state.conf or b"", self.release).key_path
+        return with_protection(plan, await protect_merge(remedies, await self.shells.open(names), key_path))
 
     async def _plan_while_probing(self) -> Plan:
         """Plan the rollout. The links of a new cluster are tested meanwhile, which is mostly waiting."""
@@ -211,7 +224,7 @@ class Fixes(Operations):
             if any(remedy.rolls_out for remedy in runnable_remedies(findings)):
                 rollout = await self._plan_rollout(accepted_addresses(findings))
                 summary += rollout.summary
-            return FixPlan(
+            plan = FixPlan(
                 tuple(findings),
                 forecast.impact,
                 start=start,
@@ -223,6 +236,9 @@ class Fixes(Operations):
                 warnings=forecast.warnings,
                 assumed=forecast.assumed,
             )
+            if self.state.is_proxmox or any(snapshot.stack.proxmox for snapshot in snapshots.values()):
+                return await self._with_merge_protection(plan)
+            return plan
 
     async def _plan_rollout(self, addresses: Mapping[tuple[str, int], str]) -> Plan:
         conf = self.directory.read_conf()
@@ -297,13 +313,33 @@ class Fixes(Operations):
             remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
             return await self.rollout.execute(remainder, refresh=refresh)
 
-    async def run_commands(self, approved: Approved[FixPlan], plan_again: Callable[[], Awaitable[FixPlan]]) -> bool:
-        """Run only the remedies of a plan that was made elsewhere. Return False if they were stopped."""
+    async def run_commands(
+        self, approved: Approved[FixPlan], plan_again: Callable[[], Awaitable[FixPlan]]
+    ) -> tuple[FixResult, ...]:
+        """Run only the remedies of a plan that was made elsewhere. Raises FixFailedError if one fails.
+
+        The last remedy runs only if the others have left no error of the setup steps.
+        """
+        *preparations, last = approved.plan.remedies
         async with self.store.busy("applying the change"), self.shells.locked("fix") as recorder:
             recorder.raise_conflicts(ANY_CHANGE)
             await verify(approved, plan_again)
-            await self._run_remedies(approved.plan.remedies, recorder.lock, ProgressKind.FIX, "Fixing")
-            return not self.store.stop_requested()
+            not_started = FixResult(last, self._node_of(last), skipped=True)
+            try:
+                results = await self._run_remedies(preparations, recorder.lock, ProgressKind.FIX, "Fixing")
+            except FixFailedError as failure:
+                raise FixFailedError((*failure.results, not_started)) from None
+            if self.store.stop_requested():
+                return (*results, not_started)
+            try:
+                await self._raise_remaining_errors(approved)
+            except CorotuiError as error:
+                error.changed = describe_results((*results, not_started))
+                raise
+            try:
+                return (*results, *await self._run_remedies([last], recorder.lock, ProgressKind.FIX, "Fixing"))
+            except FixFailedError as failure:
+                raise FixFailedError((*results, *failure.results)) from None
 
     async def _start_repaired_nodes(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
         """Start the daemons after the remedies have run, provided that the approval still covers the start."""
@@ -420,9 +456,10 @@ class Fixes(Operations):
 
     async def _run_remedies(
         self, remedies: Sequence[Remedy], lock: ClusterLock, kind: ProgressKind, title: str
-    ) -> None:
+    ) -> tuple[FixResult, ...]:
+        """Raises FixFailedError if a remedy fails."""
         if not remedies:
-            return
+            return ()
         with self.store.progress(kind, title, (lock.holder.step,)):
             results = await run_remedies(
                 remedies,
@@ -435,13 +472,13 @@ class Fixes(Operations):
             if kind is ProgressKind.FIX:
                 self.store.update(probe=None)  # a fix may have changed a firewall or an interface
             errors = [result.error for result in results if result.error is not None]
-            if not any(isinstance(error, NodeUnreachableError) for error in errors):
+            if not errors:
                 await self.nodes.refresh_facts()
-            if errors:
-                failed = {result.node for result in results if result.error}
-                untouched = sorted({result.node for result in results if result.skipped} - failed)
-                changed = f"Nothing was done on {format_list(untouched)}." if untouched else ""
-                raise WorkError(" ".join(map(str, errors)), changed=changed)
+                return results
+            if not any(isinstance(error, NodeUnreachableError) for error in errors):
+                with suppress(CorotuiError):  # the operator needs the error of the remedy
+                    await self.nodes.refresh_facts()
+            raise FixFailedError(results)
 
     async def _install(self, lock: ClusterLock) -> None:
         state = self.state

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberState
 from corotui.changes.config.proxmox.join import Join, find_join_refusals, join_remedies
+from corotui.changes.fix.remedies import FixFailedError, describe_results
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.document import ConfNode, conf_nodes, option_value, parse
@@ -26,7 +27,6 @@ from corotui.workflow.pull import Pull
 from corotui.workflow.setup_errors import remedy_commands
 
 _PUBLIC_KEY = regex(r"(?:ssh|ecdsa)-[a-z0-9-]{1,30} [A-Za-z0-9+/=]{20,2000}")
-_UNFINISHED = "The node may have joined in part. The databases were saved first."
 
 
 @dataclass
@@ -66,8 +66,9 @@ class ProxmoxJoin(Operations):
             Finding(Severity.INFO, STANDALONE, remedy.title, remedy.node, remedies=(remedy,)) for remedy in remedies
         ]
         findings = (*setup.findings, *joining)
-        summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in setup.findings]
-        summary += [f"On {remedy.node}: {remedy.title}." for remedy in remedies]
+        summary = [f"On {remedy.node}: {remedy.title}." for remedy in remedies if remedy.is_backup]
+        summary += [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in setup.findings]
+        summary += [f"On {remedy.node}: {remedy.title}." for remedy in remedies if not remedy.is_backup]
         summary.append("Import the new corosync.conf into the cluster directory.")
         # A rollout refuses the new node because it needs pvecm. `find_join_refusals` has checked that node instead.
         failed = [refusal for refusal in setup.failed_checks if (refusal.code, refusal.node) != ("proxmox", entry.name)]
@@ -81,13 +82,19 @@ class ProxmoxJoin(Operations):
         )
 
     async def _read_join(self, entry: ConfNode) -> Join:
-        member = next(node for node in self.state.cluster.nodes if node.name != entry.name)
+        members = [node for node in self.state.cluster.nodes if node.name != entry.name]
+        # All members have the same database, and the copy needs a working sqlite3.
+        member = next((node for node in members if self._has_read_database(node.name)), members[0])
         facts = self.state.facts[member.name]
         addresses = facts.pmxcfs.addresses if facts.pmxcfs else {}
         address = addresses.get(facts.hostname.partition(".")[0], member.host)
         user_key = await self._read_key(entry.name, "/root/.ssh/id_rsa.pub")
         host_key = await self._read_key(member.name, "/etc/ssh/ssh_host_rsa_key.pub")
         return Join(entry, member.name, address, user_key, host_key)
+
+    def _has_read_database(self, name: str) -> bool:
+        pmxcfs = self.state.facts[name].pmxcfs
+        return pmxcfs is not None and isinstance(pmxcfs.write_count, int)
 
     async def _read_key(self, node: str, path: str) -> str:
         shell = (await self.fixes.shells.open([node])).shell(node)
@@ -106,13 +113,16 @@ class ProxmoxJoin(Operations):
             return await self.plan()
 
         try:
-            has_run = await self.fixes.run_commands(approved, plan_again)
-        except WorkError as error:
-            error.changed = _UNFINISHED
-            error.next_step = "Run `corotui doctor`, which completes an unfinished join."
+            results = await self.fixes.run_commands(approved, plan_again)
+        except FixFailedError as error:
+            if error.results[-1].skipped:
+                error.changed += f" {entry.name} has not joined."
+            else:
+                error.changed += f" {entry.name} may have joined in part."
+                error.next_step = "Run `corotui doctor`, which completes an unfinished join."
             raise
-        if not has_run:
-            return Outcome(RolloutStatus.INTERRUPTED, f"Stopped. {_UNFINISHED}", next_step="Run `corotui doctor`.")
+        if not results[-1].ok:
+            return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the join. {describe_results(results)}")
         # The import then logs in at the host that the operator has given.
         MemberRegistry(self.directory).put([MemberRecord(node, entry.nodeid, MemberState.LISTED, time.time())])
         self.fixes.rollout.members.drop_proposal()

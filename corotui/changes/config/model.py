@@ -235,6 +235,7 @@ class Plan:
             **self.member_fingerprint,
             **nodes,
             "the set-up of new nodes": self.additions,
+            "the Proxmox VE state": self.proxmox,
             "the impact": self.impact,
         }
 
@@ -252,7 +253,7 @@ class Plan:
             "the new configuration": self.conf_sha256,
             "the authkey": (self.key_source, self.key_path, key),
             "the steps": (*steps, self.service_change, self.link_move, self.publisher, self.kept_resources),
-            "the Proxmox VE state": self.proxmox,
+            "the Proxmox VE state": self.proxmox and replace(self.proxmox, backups=()),  # a fix may let a node in
             "the temporary links": self.link_detour,
             "the impact": replace(self.impact, quorum=replace(self.impact.quorum, votes=None)),
         }

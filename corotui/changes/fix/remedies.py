@@ -1,6 +1,7 @@
 """Run remedies on the nodes of a cluster.
 
-Safe remedies run on all nodes in parallel. Remedies that may disrupt a cluster member run on one node at a time.
+Backups come first. Safe remedies then run on all nodes in parallel. Remedies that may disrupt a cluster member run on
+one node at a time, and only as long as nothing has failed anywhere: any earlier step may be what makes them safe.
 """
 
 from __future__ import annotations
@@ -12,11 +13,11 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Remedy, Risk, RollOut
-from corotui.cluster.phrasing import excerpt
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.conf.summary import file_mode
-from corotui.errors import CommandError, CorotuiError, WorkError
+from corotui.errors import CommandError, CommandTimeoutError, CorotuiError, WorkError
 from corotui.monitor.tools import reload_error
 from corotui.patterns import regex
 from corotui.ssh import file_scripts
@@ -28,6 +29,8 @@ from corotui.stack.messages.start_reasons import AUTHKEY, causal_lines, match_re
 
 LIMIT = 1800.0
 """The timeout for one command, in seconds. A package manager on a slow connection takes many minutes."""
+BACKUP_LIMIT = 60.0
+"""The timeout for a backup, in seconds."""
 _REBUILD_LIMIT = 24 * 3600.0  # seconds; the copy of a large database takes hours
 _VERIFY_LIMIT = 120.0  # seconds; the cluster forms in up to 40 s, then Pacemaker elects a coordinator in 20 s
 _UNSTAGE_LIMIT = 15.0  # seconds
@@ -53,8 +56,7 @@ class FixResult:
     error: CorotuiError | None = None
     """The error if the remedy failed, otherwise None."""
     skipped: bool = False
-    """True if the remedy was not started, because an earlier remedy failed on the same node, a risky remedy failed on
-    another node, or a stop was requested."""
+    """True if the remedy was not started, because an earlier remedy has failed or a stop was requested."""
 
     @property
     def ok(self) -> bool:
@@ -73,8 +75,9 @@ async def run_remedies(
 ) -> tuple[FixResult, ...]:
     """Run remedies in the given order on each node. A repeated command runs only once per node.
 
-    Nodes with only risk-free remedies go first, in parallel. The other nodes follow one at a time, because a remedy's
-    `consequence` assumes that the other members stay up. If one of these nodes fails, the rest are skipped.
+    Backups go first, and nothing else runs unless all have succeeded. Nodes with only risk-free remedies go next, in
+    parallel. The other nodes follow one at a time, because a remedy's `consequence` assumes that the other members stay
+    up. After any failure, these nodes are skipped.
 
     A remedy without a node runs on the first node in `shells`. `conf` is the cluster directory's corosync.conf, which
     CopyConf uses. A node whose `lock` was lost is not changed any further. Events use the lock's step name. A RollOut
@@ -82,20 +85,43 @@ async def run_remedies(
     Failures are returned, never raised.
     """
     run = _FixRun(shells, report, stop or StopRequest(), conf, lock)
-    by_node: dict[str, list[Remedy]] = {}
-    for remedy in remedies:
-        node = remedy.node or next(iter(shells.by_node), "")
-        by_node.setdefault(node, []).append(remedy)
-    risky = [node for node, todo in by_node.items() if any(remedy.risk is not Risk.NONE for remedy in todo)]
-    harmless = [node for node in by_node if node not in risky]
-    results = dict((await on_each(harmless, lambda node: run.run_on_node(node, by_node[node]))).ok)
-    for node in risky:
-        has_failed = any(result.error is not None for earlier in risky for result in results.get(earlier, ()))
-        if has_failed:
-            results[node] = [FixResult(remedy, node, skipped=True) for remedy in by_node[node]]
-        else:
-            results[node] = await run.run_on_node(node, by_node[node])
-    return tuple(result for node in by_node for result in results[node])
+    backups = [remedy for remedy in remedies if remedy.is_backup]
+    others = [remedy for remedy in remedies if not remedy.is_backup]
+    saved = await run.run_stage(backups)
+    if all(result.ok for result in saved):
+        return (*saved, *await run.run_stage(others))
+    return (*saved, *(FixResult(remedy, run.node_of(remedy), skipped=True) for remedy in others))
+
+
+class FixFailedError(WorkError):
+    """A remedy has failed. `results` shows which remedies have run."""
+
+    def __init__(self, results: Sequence[FixResult]) -> None:
+        errors = [str(result.error) for result in results if result.error is not None]
+        super().__init__(" ".join(errors), changed=describe_results(results))
+        self.results = tuple(results)
+
+    def to_json(self) -> dict[str, object]:
+        return {**super().to_json(), "error": WorkError.__name__}  # the name that programs know
+
+
+def describe_results(results: Sequence[FixResult]) -> str:
+    """Return sentences with the remedies that have succeeded, and with those that were not started."""
+    done = _list_remedies([result for result in results if result.ok])
+    skipped = _list_remedies([result for result in results if result.skipped])
+    sentences = []
+    if done:
+        sentences.append(f"Completed: {done}.")
+    if skipped:
+        sentences.append(f"Not started: {skipped}.")
+    return " ".join(sentences)
+
+
+def _list_remedies(results: Sequence[FixResult]) -> str:
+    nodes: dict[str, list[str]] = {}
+    for result in results:
+        nodes.setdefault(result.remedy.title, []).append(result.node)
+    return "; ".join(f"{title} ({format_list(names, most=4)})" for title, names in nodes.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +136,23 @@ class _FixRun:
     """The cluster directory's corosync.conf, or None if it does not exist."""
     lock: ClusterLock | None
     """The locks held on the nodes, or None if locking is unnecessary because no other operator can change the nodes."""
+
+    def node_of(self, remedy: Remedy) -> str:
+        return remedy.node or next(iter(self.shells.by_node), "")
+
+    async def run_stage(self, remedies: Sequence[Remedy]) -> list[FixResult]:
+        by_node: dict[str, list[Remedy]] = {}
+        for remedy in remedies:
+            by_node.setdefault(self.node_of(remedy), []).append(remedy)
+        risky = [node for node, todo in by_node.items() if any(remedy.risk is not Risk.NONE for remedy in todo)]
+        harmless = [node for node in by_node if node not in risky]
+        results = dict((await on_each(harmless, lambda node: self.run_on_node(node, by_node[node]))).ok)
+        for node in risky:
+            if all(result.ok for earlier in results.values() for result in earlier):
+                results[node] = await self.run_on_node(node, by_node[node])
+            else:
+                results[node] = [FixResult(remedy, node, skipped=True) for remedy in by_node[node]]
+        return [result for node in by_node for result in results[node]]
 
     async def run_on_node(self, node: str, remedies: Sequence[Remedy]) -> list[FixResult]:
         results: list[FixResult] = []
@@ -176,7 +219,11 @@ async def _run_verify(shell: Shell, remedy: Remedy) -> CommandResult:
 
 async def _run_command(shell: Shell, line: str, remedy: Remedy) -> None:
     last: list[str] = []
-    limit = _REBUILD_LIMIT if remedy.rebuilds else LIMIT
+    limit = LIMIT
+    if remedy.rebuilds:
+        limit = _REBUILD_LIMIT
+    elif remedy.is_backup:
+        limit = BACKUP_LIMIT
     try:
         async with shell.stream(line, privileged=remedy.privileged, timeout=limit) as lines:
             async for text in lines:
@@ -188,9 +235,14 @@ async def _run_command(shell: Shell, line: str, remedy: Remedy) -> None:
             command=line,
             returncode=error.returncode,
             output=error.output,
-            next_step=error.next_step,
+            next_step=remedy.backup_advice or error.next_step,
             purpose=remedy.title,
         ) from None
+    except CommandTimeoutError:
+        if not remedy.is_backup:
+            raise
+        what = f"The command to {remedy.title} did not finish within {limit:.0f} s."
+        raise WorkError(what, node=shell.node, changed="", next_step=remedy.backup_advice) from None
     if reason := reload_error("\n".join(last)):
         raise WorkError(
             f"corosync did not reload its configuration after `{line}` ({reason})", node=shell.node, changed=""

@@ -8,6 +8,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.remedies import is_removed
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
+from corotui.stack.facts.pmxcfs_merge import Merge, MergingNode, predict_merge
 
 
 class NodeStanding(Enum):
@@ -48,6 +49,16 @@ def member_states(context: DiagnosisContext) -> list[Pmxcfs]:
     """Return /etc/pve with its contents, from each member of the quorate partition."""
     members = [node.facts.pmxcfs for node in context.nodes if node.name in context.ring.members]
     return [state for state in members if state is not None and state.state is PmxcfsState.OK]
+
+
+def pending_merge(context: DiagnosisContext) -> Merge:
+    """Return the merge of /etc/pve that follows if all reachable nodes that belong to the cluster meet."""
+    nodes = []
+    for node in context.nodes:
+        pmxcfs = node.facts.pmxcfs or node.view.pmxcfs
+        if node.reachable and pmxcfs is not None and standing_of(context, node) is not NodeStanding.REMOVED:
+            nodes.append(MergingNode(node.name, pmxcfs))
+    return predict_merge(nodes)
 
 
 def _is_unknown_to_pmxcfs(context: DiagnosisContext, node: NodeEvidence) -> bool:

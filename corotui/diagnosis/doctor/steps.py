@@ -13,6 +13,7 @@ from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.causes import data, dead_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.parts import part_of
+from corotui.diagnosis.doctor.standing import pending_merge
 from corotui.monitor.membership import MAJORITY_LOST
 from corotui.monitor.pmxcfs import DIVERGED
 from corotui.monitor.service_probes import PROBE_FAILED
@@ -22,6 +23,11 @@ _DURING_SPLIT = (
     "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
 )
 _DIVERGED = "This fix could merge the two versions of /etc/pve. Choose one of them first."
+_UNCOMPARED = (
+    "This fix could merge versions of /etc/pve that could not be compared. Make sqlite3 work on all nodes, then run "
+    "`corotui doctor` again."
+)
+_WITHOUT_EFFECT_ON_MEMBERSHIP = (Part.ACCESS, Part.DISK, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE, Part.DIRECTORY)
 _BEFORE_ANY_START = (Part.PROGRAM, Part.SOCKET, Part.DIRECTORIES, Part.WRITABILITY, Part.DISK)
 
 Offer = Callable[[DiagnosisContext, Sequence[Finding], Finding], tuple[Remedy, ...]]
@@ -33,6 +39,7 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
     unprepared = data.nodes_to_repair_first(context)
     is_split = any(finding.code == SPLIT_BRAIN for finding in findings)
     has_diverged = any(finding.code == DIVERGED for finding in findings)
+    is_uncompared = bool(pending_merge(context).gap)
     needs_recovery = any(finding.code == CHANGE_INTERRUPTED for finding in findings)
     checked = []
     for finding in findings:
@@ -47,7 +54,9 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
             elif remedy.is_automatic and is_split:  # it could merge partitions that have diverged
                 remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
             elif remedy.is_automatic and has_diverged:
-                remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DIVERGED))
+                remedies.append(_withheld(remedy, _DIVERGED))
+            elif remedy.is_automatic and is_uncompared and may_reconnect(finding):
+                remedies.append(_withheld(remedy, _UNCOMPARED))
             elif (
                 needs_recovery
                 and prevents_start(finding)
@@ -60,6 +69,15 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
                 remedies.append(remedy)
         checked.append(replace(finding, remedies=tuple(remedies)))
     return checked
+
+
+def _withheld(remedy: Remedy, reason: str) -> Remedy:
+    return Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=reason, withheld=remedy)
+
+
+def may_reconnect(finding: Finding) -> bool:
+    """True unless the fix of a finding certainly cannot let a separated node meet the others."""
+    return part_of(finding.code) not in _WITHOUT_EFFECT_ON_MEMBERSHIP
 
 
 def prevents_start(finding: Finding) -> bool:

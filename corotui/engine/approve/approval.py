@@ -24,7 +24,7 @@ from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.impact import Impact, ResourceEffect
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
 
-_STATE_FINDINGS = ("degraded", "proxmox-ceph", IMPACT_UNKNOWN)
+_STATE_FINDINGS = ("degraded", "proxmox-ceph", "pmxcfs-diverged", IMPACT_UNKNOWN)
 """The codes of a fault or an unknown state. To accept one does not accept a later one with the same code."""
 
 _DANGEROUS_CODES = (DATA_LOSS, IMPACT_UNKNOWN, DECLARED_DEAD)

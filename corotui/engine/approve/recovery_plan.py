@@ -74,17 +74,22 @@ class RecoveryPlan:
     """What the recovery will do. Empty for a rollout, whose summary follows from the other fields."""
     unused: tuple[Harm, ...] = ()
     """The harms that the recovery inherits."""
+    backups: tuple[str, ...] = ()
+    """The nodes on which the database of Proxmox VE's /etc/pve is copied first."""
+    merge_warnings: tuple[str, ...] = ()
+    """What the nodes lose when their /etc/pve merges."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The sentences of the summary that the prompt must keep in view."""
-        return () if self.takeover is None else self.takeover.warnings
+        return (*(self.takeover.warnings if self.takeover else ()), *self.merge_warnings)
 
     @property
     def fingerprint(self) -> Fingerprint:
         """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         # The fingerprint of the continued plan takes precedence, because it may ignore a part of the impact.
-        return {"the impact": self.impact, **self.observed, "the journal": (self.run_id, self.action)}
+        journal = (self.run_id, self.action)
+        return {"the impact": self.impact, **self.observed, "the journal": journal, "the backups": self.backups}
 
     @property
     def summary(self) -> tuple[str, ...]:
@@ -94,6 +99,8 @@ class RecoveryPlan:
         if self.sentences or self.rest is not None:
             return (f"{self.title} was interrupted.", *self.sentences)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
+        if self.backups:
+            sentence += f" First save the database of /etc/pve on {format_list(self.backups, most=4)}."
         if self.failed_resources:
             halt = (
                 f"An instance of {format_list(self.failed_resources)} has stopped or was demoted since then. corotui "

@@ -11,10 +11,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import field
 from enum import StrEnum
 from ipaddress import ip_address
-from typing import Final
+from typing import Final, TypeAlias
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
 from corotui.patterns import regex
@@ -27,6 +29,17 @@ _LINE = regex(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
 _CERTIFICATE = regex(r"nodes/([\w.-]{1,255})/pve-ssl\.pem", re.ASCII)
 _GUEST_ID = regex(r"[0-9]{1,9}")
 _COPY = regex(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
+_NOT_QUERIED = Unread("the query gave no answer")
+_SQLITE_FAILURES = {
+    "0": "sqlite3 printed no result",
+    str(TIMEOUT_EXIT_CODE): "sqlite3 did not answer within 3 s",
+    "127": "sqlite3 is not installed",
+}
+
+WriteCount: TypeAlias = int | Absent | Unread
+"""The number of writes to a node's database. Absent if the node has no database."""
+GuestList: TypeAlias = Mapping[str, str] | Absent | Unread
+"""The node of each guest, by the guest's ID. Absent if the node has no database."""
 
 
 class PmxcfsState(StrEnum):
@@ -83,29 +96,27 @@ class Pmxcfs:
     """The nodes that have a certificate, which is the last result of a join."""
     has_outdated_host_key: bool = False
     """True if /etc/pve has another SSH host key for this node than its own."""
+    no_writes: Absent | Unread = field(default=_NOT_QUERIED, compare=False, metadata=NOT_STORED)
+    """Why `writes` is None."""
+    is_sync_unread: bool = field(default=False, compare=False, metadata=NOT_STORED)
+    """True if the journal could not be read, so that a state of OK may also be BLOCKED or FAILED."""
+
+    @property
+    def write_count(self) -> WriteCount:
+        """Decide with this. `writes` is for JSON, where null stands for both a missing and an unread database."""
+        return self.no_writes if self.writes is None else self.writes
+
+    @property
+    def guest_list(self) -> GuestList:
+        """Decide with this, and not with `guests`."""
+        if self.guests is not None:
+            return self.guests
+        return Absent() if isinstance(self.write_count, Absent) else Unread("the guests could not be listed")
 
     @property
     def conf_differs(self) -> bool:
         """True if both copies of corosync.conf could be read, and they differ."""
         return bool(self.conf_sha256 and self.local_sha256) and self.conf_sha256 != self.local_sha256
-
-
-def describe_overwrite(node: str, own: Pmxcfs | None, members: Iterable[Pmxcfs | None]) -> str:
-    """Return a warning if the /etc/pve of a node outside the cluster would replace that of the quorate members, or "".
-
-    pmxcfs keeps the whole database with the most writes (`dcdb_select_leader` in its dcdb.c). A node can have more than
-    the members only if it has had quorum without them.
-    """
-    known = [member for member in members if member is not None and member.writes is not None]
-    if own is None or own.writes is None or own.state is PmxcfsState.STANDALONE or not known:
-        return ""
-    if any(own.writes <= (member.writes or 0) for member in known):
-        return ""
-    text = f"When {node} joins, its /etc/pve will replace that of the members, because it has had more writes."
-    lost = set(known[0].guests or ()) - set(own.guests or ())
-    if lost and own.guests is not None:
-        text += f" The configuration of {format_guests(lost)} would be lost."
-    return text
 
 
 def parse_pmxcfs(text: str) -> Pmxcfs | None:
@@ -132,7 +143,17 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
         guests=_parse_guests(lines.get("guests", "")),
         certified=tuple(_CERTIFICATE.findall(lines["certificates"])[:MAX_NODES]) if "certificates" in lines else None,
         has_outdated_host_key="outdated-host-key" in lines,
+        no_writes=_why_no_writes(lines),
+        is_sync_unread="sync-unread" in lines,
     )
+
+
+def _why_no_writes(lines: Mapping[str, str]) -> Absent | Unread:
+    if "no-database" in lines:
+        return Absent()
+    if "sqlite-status" not in lines:
+        return _NOT_QUERIED
+    return Unread(_SQLITE_FAILURES.get(lines["sqlite-status"], "sqlite3 failed"))
 
 
 def _parse_guests(text: str) -> dict[str, str] | None:
@@ -174,8 +195,12 @@ def _state(lines: Mapping[str, str], members: Mapping[str, object]) -> PmxcfsSta
 
 def _state_without_cluster(lines: Mapping[str, str]) -> PmxcfsState:
     """Return the state of a pmxcfs that lists no cluster. It learns the cluster's name and nodes from corosync."""
+    if "shared-unread" in lines:
+        return PmxcfsState.UNKNOWN
     if "shared" not in lines:
         return PmxcfsState.STANDALONE
+    if "mode-unread" in lines:
+        return PmxcfsState.UNKNOWN
     if "writable" in lines:
         return PmxcfsState.LOCAL
     return PmxcfsState.SYNCING if _is_reconnecting(lines) else PmxcfsState.READ_ONLY

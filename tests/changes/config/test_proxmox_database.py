@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import shutil
 import sqlite3
 import subprocess
 import sys
 from contextlib import closing
+from itertools import product
 from pathlib import Path
 
 import pytest
 
 from corotui.changes.config.proxmox.database import SAVE_DATABASE
+from corotui.cluster.reading import Absent, Unread
 from corotui.ssh.remote_script import with_functions
+from corotui.stack.facts.pmxcfs import Pmxcfs, parse_pmxcfs
+from tests.support.isolation import isolated_path
 from tests.support.programs import installed
 
 pytestmark = pytest.mark.slow
@@ -20,7 +25,9 @@ pytestmark = pytest.mark.slow
 WRITER = """\
 import os, sqlite3, sys
 database = sqlite3.connect(sys.argv[1], isolation_level=None)
-database.executescript("PRAGMA journal_mode=WAL; CREATE TABLE tree (inode, version); INSERT INTO tree VALUES (0, 1)")
+database.executescript("PRAGMA journal_mode=WAL; CREATE TABLE tree (inode, parent, name, version DEFAULT 1)")
+files = [(0, 0, "__version__"), (1, 0, "nodes"), (2, 1, "pve1"), (3, 2, "lxc"), (4, 3, "110.conf"), (5, 2, "7.conf")]
+database.executemany("INSERT INTO tree (inode, parent, name) VALUES (?, ?, ?)", files)
 if os.fork():
     os._exit(0)
 for line in sys.stdin:
@@ -48,12 +55,25 @@ class Daemon:
 
     def run(self, script: str) -> str:
         script = script.replace("/var/lib/pve-cluster", str(self.folder)).replace("/etc/pve", str(self.folder / "pve"))
-        return subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True).stdout
+        script = script.replace("KILL 25", "KILL 5")
+        environment = {"PATH": isolated_path(self.folder / "bin")}
+        return subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True, env=environment).stdout
+
+    def pmxcfs(self) -> Pmxcfs:
+        return parse_pmxcfs("proxmox\n" + self.run(with_functions("pmxcfs_contents")))
+
+    def install(self, program: str, script: str) -> None:
+        path = self.folder / "bin" / program
+        path.unlink(missing_ok=True)
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
 
 
 @pytest.fixture
 def daemon(tmp_path: Path):
     installed("sqlite3")
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/sqlite3").symlink_to(shutil.which("sqlite3"))
     words = [sys.executable, "-c", WRITER, tmp_path / "config.db"]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         process.wait()
@@ -66,7 +86,7 @@ def test_count_of_writes_is_current_and_changes_no_file(daemon: Daemon, is_runni
     if not is_running:
         daemon.stop()
     before = daemon.files()
-    assert daemon.run(with_functions("pmxcfs_contents")) == "writes 2\n"
+    assert daemon.pmxcfs().write_count == 2
     assert daemon.files() == before
 
 
@@ -80,13 +100,58 @@ def test_copy_is_current_and_changes_no_file(daemon: Daemon, is_running: bool) -
     assert daemon.files() == before
     (copy,) = daemon.folder.glob("backup/*")
     with closing(sqlite3.connect(copy)) as database:
-        assert database.execute("SELECT version FROM tree").fetchall() == [(2,)]
+        assert database.execute("SELECT version FROM tree WHERE inode = 0").fetchall() == [(2,)]
 
 
 def test_missing_database_is_not_created(daemon: Daemon) -> None:
     daemon.stop()
     (daemon.folder / "config.db").unlink()
-    assert not daemon.run(with_functions("pmxcfs_contents"))
+    assert daemon.pmxcfs().write_count == Absent()
     with pytest.raises(subprocess.CalledProcessError):
         daemon.run(SAVE_DATABASE)
     assert not daemon.files()
+
+
+def test_guests_are_read_from_the_database_if_etc_pve_is_not_mounted(daemon: Daemon) -> None:
+    assert daemon.pmxcfs().guest_list == {"110": "pve1"}
+
+
+@pytest.mark.parametrize("script", [None, "echo 7; exit 1", "exit 0", "exec sleep 30", "echo garbage"])
+def test_count_of_a_misbehaving_sqlite_is_unread(daemon: Daemon, script: str | None) -> None:
+    (daemon.folder / "bin/sqlite3").unlink()
+    if script is not None:
+        daemon.install("sqlite3", script)
+    pmxcfs = daemon.pmxcfs()
+    assert isinstance(pmxcfs.write_count, Unread)
+    assert isinstance(pmxcfs.guest_list, Unread)
+
+
+EMPTY_COPY = """
+case $* in *.backup*) exec {real} "${{6#.backup }}" 'create table tree (inode)' ;; esac
+exec {real} "$@"
+"""
+
+
+@pytest.mark.parametrize(
+    ("program", "script"),
+    [
+        *product(("sqlite3", "timeout", "mkdir", "date", "mv"), ("exit 127", "exit 1", "exit 0")),
+        ("sqlite3", "exec sleep 30"),
+        ("sqlite3", "echo 'ok|1'"),
+        ("sqlite3", EMPTY_COPY.format(real=shutil.which("sqlite3"))),
+    ],
+)
+def test_backup_fails_and_leaves_no_file_if_one_of_its_programs_misbehaves(
+    daemon: Daemon, program: str, script: str
+) -> None:
+    daemon.install(program, script)
+    with pytest.raises(subprocess.CalledProcessError):
+        daemon.run(SAVE_DATABASE)
+    assert list(daemon.folder.glob("backup/*")) == []
+
+
+def test_backup_never_replaces_an_earlier_copy(daemon: Daemon) -> None:
+    daemon.install("date", "echo 20300101-000000")
+    daemon.run(SAVE_DATABASE)
+    daemon.run(SAVE_DATABASE)
+    assert len(list(daemon.folder.glob("backup/corotui-*.db"))) == 2

@@ -39,8 +39,8 @@ def test_join_is_refused_without_an_override(new: NodeFacts, member: NodeFacts, 
 
 def test_both_databases_are_saved_before_pvecm_runs_with_all_links_and_without_force() -> None:
     entry = ConfNode("node2", 7, {0: "10.0.0.2", 1: "10.1.0.2"}, 1)
-    prepare, add = join_remedies(Join(entry, "node1", "10.0.0.1", "ssh-rsa AAAA", "ssh-rsa BBBB"))
-    assert [(remedy.node, remedy.commands[0]) for remedy in (prepare, add)] == [
+    *saves, _, add = join_remedies(Join(entry, "node1", "10.0.0.1", "ssh-rsa AAAA", "ssh-rsa BBBB"))
+    assert [(remedy.node, remedy.commands[0]) for remedy in saves if remedy.is_backup] == [
         ("node1", SAVE_DATABASE),
         ("node2", SAVE_DATABASE),
     ]

@@ -21,6 +21,7 @@ from corotui.changes.config.proxmox.plan import PUBLISH_COMMAND, direct_nodes, w
 from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
 from corotui.cluster.model import Node
+from corotui.cluster.reading import Absent
 from corotui.conf.document import config_version, parse
 from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.approve.refusal import Override, Refusal
@@ -268,26 +269,99 @@ async def test_everyday_action_is_refused() -> None:
     ]
 
 
-def with_contents(node: NodeSnapshot, writes: int, guests: Mapping[str, str] | None) -> NodeSnapshot:
+def with_contents(node: NodeSnapshot, writes: int | None, guests: Mapping[str, str] | None) -> NodeSnapshot:
     ha = node.stack.proxmox
     ha = replace(ha, pmxcfs=replace(ha.pmxcfs, writes=writes, guests=guests))
     return replace(node, stack=replace(node.stack, proxmox=ha))
 
 
-def with_stopped_node(writes: int) -> dict[str, NodeSnapshot]:
+def with_stopped_node(writes: int | None) -> dict[str, NodeSnapshot]:
     members = all_on_proxmox(everywhere(names=NAMES[:2]))
     nodes = {name: with_contents(node, 100, {"110": "node1", "120": "node3"}) for name, node in members.items()}
     stopped = on_proxmox(on_node("node3", CONF), None, PmxcfsState.READ_ONLY)
     return nodes | {"node3": with_contents(stopped, writes, {"120": "node3"})}
 
 
-@pytest.mark.parametrize(("writes", "is_refused"), [(90, False), (100, False), (101, True)])
+@pytest.mark.parametrize(("writes", "is_refused"), [(90, False), (99, False), (100, True), (101, True)])
 def test_start_is_refused_if_the_node_would_overwrite_etc_pve(writes: int, is_refused: bool) -> None:
     nodes = with_stopped_node(writes)
     for result in (service_plan(nodes, "start", "node3"), plan(CONF, nodes)):
         assert ("pmxcfs-diverged" in codes(result)) is is_refused
         assert all("110" in refusal.what for refusal in result.refusals)
         assert result.proxmox.backups == ("node3", "node1")
+
+
+GUESTS = {"110": "node1", "120": "node3"}
+
+
+def test_node_with_the_same_database_is_started() -> None:
+    nodes = with_stopped_node(100)
+    nodes["node3"] = with_contents(nodes["node3"], 100, GUESTS)
+    result = service_plan(nodes, "start", "node3")
+    assert (result.refusals, result.warnings) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("unread", "is_refused", "member"),
+    [
+        (("node3",), True, "node1"),
+        (("node1",), False, "node2"),
+        (("node1", "node2"), True, "node1"),
+        (NAMES, True, "node1"),
+    ],
+)
+def test_start_is_refused_if_a_side_is_unread_and_both_are_saved_anyway(
+    unread: tuple[str, ...], is_refused: bool, member: str
+) -> None:
+    nodes = with_stopped_node(90)
+    nodes |= {name: with_contents(nodes[name], None, GUESTS) for name in unread}
+    for result in (service_plan(nodes, "start", "node3"), plan(CONF, nodes)):
+        assert [refusal.flag for refusal in result.refusals] == ["--allow-finding pmxcfs-diverged"] * is_refused
+        assert result.proxmox.backups == ("node3", member)
+
+
+def test_node_without_a_database_is_started_and_not_saved() -> None:
+    nodes = with_stopped_node(None)
+    ha = nodes["node3"].stack.proxmox
+    ha = replace(ha, pmxcfs=replace(ha.pmxcfs, no_writes=Absent()))
+    nodes["node3"] = replace(nodes["node3"], stack=replace(nodes["node3"].stack, proxmox=ha))
+    result = service_plan(nodes, "start", "node3")
+    assert (result.refusals, result.proxmox.backups) == ((), ("node1",))
+
+
+@pytest.mark.parametrize(("guests", "is_refused"), [({"120": "node3"}, True), (None, True), (GUESTS, False)])
+def test_start_without_quorum_is_refused_if_the_winner_may_lack_a_guest(guests: Any, is_refused: bool) -> None:
+    """More writes alone are normal, because the node may have been the last one with quorum."""
+    stopped = on_proxmox(on_node("node1", CONF), None, PmxcfsState.READ_ONLY)
+    nodes = {name: with_contents(replace(stopped, node=name), 100, GUESTS) for name in NAMES}
+    nodes["node3"] = with_contents(nodes["node3"], 101, guests)
+    result = service_plan(nodes, "start")
+    assert ("pmxcfs-diverged" in codes(result)) is is_refused
+    assert result.proxmox.backups == NAMES
+
+
+def test_start_warns_of_a_guest_that_only_the_starting_node_has() -> None:
+    nodes = with_stopped_node(90)
+    nodes["node3"] = with_contents(nodes["node3"], 90, {"120": "node3", "130": "node3"})
+    for result in (service_plan(nodes, "start", "node3"), plan(CONF, nodes)):
+        assert not result.refusals
+        assert [("130" in text, "120" in text) for text in result.warnings] == [(True, False)]
+
+
+@pytest.mark.parametrize("restarted", ["node1", "node3"])
+def test_restart_is_refused_while_a_diverged_node_runs_outside_the_cluster(restarted: str) -> None:
+    nodes = with_stopped_node(101)
+    alone = on_proxmox(on_node("node3", CONF, CONF, (3,)), None, PmxcfsState.READ_ONLY)
+    nodes["node3"] = with_contents(alone, 101, {})
+    result = service_plan(nodes, "restart", restarted)
+    assert "pmxcfs-diverged" in codes(result)
+    assert result.proxmox.backups == ("node3", "node1")
+    assert service_plan(nodes, "stop", "node3").proxmox.backups == ()
+
+
+def test_restart_of_a_whole_cluster_needs_no_database() -> None:
+    result = service_plan({name: with_contents(node, None, None) for name, node in HEALTHY.items()}, "restart")
+    assert ("pmxcfs-diverged" in codes(result), result.proxmox.backups) == (False, ())
 
 
 def test_removal_saves_the_database_and_lists_the_stranded_guests() -> None:

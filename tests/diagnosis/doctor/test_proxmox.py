@@ -27,6 +27,7 @@ def set_pmxcfs(nodes: Nodes, others: str, third: str) -> None:
     for name, node in nodes.items():
         node.facts["managers"] = "proxmox"
         node.ring["pmxcfs"] = (0, third if name == "node3" else others)
+        node.facts["pmxcfs"] = f"{node.ring['pmxcfs'][1]}\nwrites 89\n{NO_GUESTS}"
 
 
 def errors(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
@@ -269,7 +270,7 @@ async def test_failed_login_on_a_joining_node_is_not_blamed_on_its_keys_or_pmxcf
     assert "5405" in found[0].remedies[0].manual
 
 
-@pytest.mark.parametrize(("writes", "has_diverged"), [(89, False), (120, True)])
+@pytest.mark.parametrize(("writes", "has_diverged"), [(88, False), (89, True), (120, True)])
 async def test_node_with_more_writes_than_the_members_is_not_started(
     nodes: Nodes, writes: int, has_diverged: bool
 ) -> None:
@@ -281,6 +282,26 @@ async def test_node_with_more_writes_than_the_members_is_not_started(
     diverged = [finding for finding in found if finding.code == "pmxcfs-diverged"]
     assert ["102" in finding.what for finding in diverged] == [True] * has_diverged
     assert any(remedy.starts_corosync for finding in found for remedy in finding.remedies) is not has_diverged
+
+
+@pytest.mark.parametrize("unread", ["members", "node3"])
+async def test_start_is_withheld_while_a_database_is_unread(nodes: Nodes, unread: str) -> None:
+    remove_from_ring(nodes)
+    nodes["node3"].stopped()
+    set_pmxcfs(nodes, mounted(offline=["node3"]), mounted(quorate=False))
+    contents = {"members": ("writes 89",), "node3": ("writes 80",), unread: ("sqlite-status 0",)}
+    set_contents(nodes, contents["members"], contents["node3"])
+    found = await findings(nodes)
+    remedies = [remedy for finding in found for remedy in finding.remedies]
+    assert "pmxcfs-unreadable" in [finding.code for finding in found]
+    assert not any(remedy.is_automatic for remedy in remedies)
+    assert any(remedy.withheld and remedy.withheld.starts_corosync for remedy in remedies)
+
+
+async def test_unread_database_is_no_finding_in_a_whole_cluster(nodes: Nodes) -> None:
+    set_pmxcfs(nodes, mounted(), mounted())
+    set_contents(nodes, ("sqlite-status 127",), ("sqlite-status 127",))
+    assert await findings(nodes) == ()
 
 
 async def test_wrong_brace_is_the_only_finding_and_removes_no_node(nodes: Nodes) -> None:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from tests.support.cases.proxmox_recordings import RECORDINGS, replay_situation
+from tests.support.cases.replies import NodeReply
 
 # The code and the node of the first finding, and whether corotui takes the next step itself.
 EXPECTED = {
@@ -43,3 +46,17 @@ def test_survivor_without_quorum_is_told_how_to_remove_the_dead_nodes(tmp_path: 
 
 def test_cluster_without_quorum_is_told_what_happens_to_its_guests(tmp_path: Path) -> None:
     assert "guest" in replay_situation("typo-0", tmp_path).stdout.splitlines()[0]
+
+
+@pytest.mark.parametrize(("line", "code"), [("writes 999999", "pmxcfs-diverged"), ("", "pmxcfs-unreadable")])
+def test_firewall_fix_is_withheld_unless_the_members_are_known_to_win(tmp_path: Path, line: str, code: str) -> None:
+    def edit(reply: NodeReply) -> NodeReply:
+        if reply.node != "node3":
+            return reply
+        return replace(reply, stdout=re.sub(r"(?m)^writes \d+$", line, reply.stdout))
+
+    document = replay_situation("unfinished-rejoin-1", tmp_path, "--json", edit=edit).document
+    assert code in [finding["code"] for finding in document["findings"]]
+    assert not document["next_step"]["automatic"]
+    (firewall,) = [finding for finding in document["findings"] if finding["code"] == "host-firewall"]
+    assert not any(remedy["commands"] for remedy in firewall["remedies"])

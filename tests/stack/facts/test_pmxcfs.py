@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.remote_script import with_functions
-from corotui.stack.facts.pmxcfs import PmxcfsState, parse_pmxcfs
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState, parse_pmxcfs
+from tests.support.isolation import isolated_path, redirected
 from tests.support.pmxcfs_outputs import FROZEN, KILLED, NO_CLUSTER, SHARED, STOPPED, mounted
 
 
@@ -85,3 +88,60 @@ def test_proxmox_is_recognized_by_its_unit_file(tmp_path: Path) -> None:
     (tmp_path / "system").mkdir()
     (tmp_path / "system" / "pve-cluster.service").touch()
     assert subprocess.run(["sh", "-c", script], check=False).returncode == 0
+
+
+def state_with(folder: Path, members: str, program: str = "", script: str = "") -> Pmxcfs:
+    """Run `pmxcfs_state` on a node with equal copies of corosync.conf, on which one program is replaced."""
+    for name in ("bin", "proc", "etc/corosync", "etc/pve/priv"):
+        (folder / name).mkdir(parents=True)
+    files = {
+        "proc/mounts": f"/dev/fuse {folder}/etc/pve fuse rw 0 0\n",
+        "proc/uptime": "100.0 100.0\n",
+        "etc/corosync/corosync.conf": "config_version: 3\n",
+        "etc/pve/corosync.conf": "config_version: 3\n",
+        "etc/pve/.members": members,
+        "bin/journalctl": "#!/bin/sh\n",
+    }
+    if program:
+        files[f"bin/{program}"] = f"#!/bin/sh\n{script}\n"
+    for name, content in files.items():
+        (folder / name).write_text(content)
+        (folder / name).chmod(0o755)
+    text = redirected(with_functions("pmxcfs_state"), folder).replace("PROC=/proc", f"PROC={folder}/proc")
+    environment = {"PATH": isolated_path(folder / "bin")}
+    done = subprocess.run(["/bin/sh", "-c", text], capture_output=True, text=True, check=False, env=environment)
+    return parse_pmxcfs(done.stdout)
+
+
+QUORATE = '{"cluster": {"quorate": 1}}'
+UNCLUSTERED = '{"nodename": "node1"}'
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("script", ["exit 1", "exit 0"])
+@pytest.mark.parametrize("program", ["sha256sum", "head", "grep", "journalctl", "timeout", "stat", "sed", "tr"])
+@pytest.mark.parametrize(("members", "state"), [(QUORATE, PmxcfsState.OK), (UNCLUSTERED, PmxcfsState.LOCAL)])
+def test_misbehaving_program_gives_the_true_state_or_an_unknown_one(
+    tmp_path: Path, members: str, state: PmxcfsState, program: str, script: str
+) -> None:
+    seen = state_with(tmp_path, members, program, script)
+    is_needed = program in ("head", "timeout", "tr") or (program == "stat" and state is PmxcfsState.LOCAL)
+    assert seen.state is (PmxcfsState.UNKNOWN if is_needed else state)
+    assert {seen.local_sha256, seen.conf_sha256} <= {sha256_of(b"config_version: 3\n"), ""}
+    assert {seen.local_version, seen.conf_version} <= {3, None}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "script", ["exec sleep 30", f'case $* in *pve/corosync.conf) exit 1 ;; esac; exec {shutil.which("head")} "$@"']
+)
+def test_head_that_hangs_or_fails_once_shows_neither_a_frozen_nor_a_standalone_node(
+    tmp_path: Path, script: str
+) -> None:
+    assert state_with(tmp_path, UNCLUSTERED, "head", script).state is PmxcfsState.UNKNOWN
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("script", "is_unread"), [("exit 0", False), ("exit 1", True)])
+def test_failing_journal_leaves_open_whether_writes_hang(tmp_path: Path, script: str, is_unread: bool) -> None:
+    assert state_with(tmp_path, QUORATE, "journalctl", script).is_sync_unread is is_unread

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import lzma
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from corotui.cluster.dataclass_json import decode, encode
-from tests.support.cases.replies import Answer, Conversation, record, replay
+from tests.support.cases.replies import Answer, Conversation, NodeReply, record, replay
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "proxmox"
 
@@ -30,9 +30,12 @@ def record_situation(directory: Path, path: Path) -> None:
     path.write_bytes(lzma.compress(re.sub(r"/[\w./-]*/practice_key", "practice_key", text).encode()))
 
 
-def replay_situation(name: str, directory: Path, *options: str) -> Answer:
-    """Run `doctor` on a recording, in an empty folder."""
+def replay_situation(
+    name: str, directory: Path, *options: str, edit: Callable[[NodeReply], NodeReply] = replace
+) -> Answer:
+    """Run `doctor` on a recording, in an empty folder. `edit` can alter each reply."""
     situation = decode(RecordedSituation, json.loads(lzma.decompress((RECORDINGS / f"{name}.json.xz").read_bytes())))
     for file, content in situation.files.items():
         (directory / file).write_text(content)
-    return replay(situation.conversation, "doctor", directory, *options)
+    conversation = replace(situation.conversation, replies=tuple(map(edit, situation.conversation.replies)))
+    return replay(conversation, "doctor", directory, *options)

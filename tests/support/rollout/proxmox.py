@@ -30,6 +30,8 @@ def on_proxmox(
         conf_version=config_version(parse(shared)),
         local_sha256=sha256_of(own),
         local_version=config_version(parse(own)),
+        writes=100,
+        guests={},
     )
     current = {"can_disarm": True, "can_enter_maintenance": True, **ha}
     return replace(node, stack=NodeStack(proxmox=ProxmoxHa(pmxcfs=pmxcfs, **current)))

@@ -42,7 +42,9 @@ from corotui.changes.config.plan.recovery import (
     stranded_nodes,
 )
 from corotui.changes.config.plan_json import plan_from_json
+from corotui.changes.config.proxmox.backups import save_databases
 from corotui.changes.config.proxmox.completion import with_proxmox
+from corotui.changes.config.proxmox.database import recovery_merge, refuse_merge, warn_of_merge
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_if_changed
@@ -76,6 +78,7 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError
 from corotui.monitor import query as ring_query
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes
+from corotui.stack.facts.pmxcfs_merge import Merge
 
 
 async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = False) -> RecoveryPlan:
@@ -141,6 +144,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
             refusals += refuse_key_rollback(plan, snapshots)
     elif action is RecoveryAction.FINISH:
         refusals = refuse_stopped_reloads(plan, snapshots)
+    merge = Merge() if action is RecoveryAction.CLEAN_UP else recovery_merge(plan, snapshots, impact)
+    refusals += tuple(refuse_merge(merge))
     recovery = RecoveryPlan(
         action,
         record.id,
@@ -156,6 +161,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         failed_resources=failed,
         stranded=stranded,
         assumed=assumed,
+        backups=merge.backups,
+        merge_warnings=tuple(warn_of_merge(merge)),
     )
     return with_inheritance(recovery, record.plan)
 
@@ -219,6 +226,8 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
     plan = replace(plan, impact=impact, expectation=recovery.expectation, assumed=recovery.assumed)
     plan = replace(plan, current_conf=_previous_conf(plan, generations))  # for the quorum device
+    if plan.proxmox is not None:  # the copies of the interrupted run lack what was written since
+        plan = replace(plan, proxmox=replace(plan.proxmox, backups=recovery.backups))
     if recovery.impact.quorum.is_lost:
         plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
     supervisor = Supervisor(supervised_parts(plan), site.shells, site.report, site.stop)
@@ -242,6 +251,10 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     is_rollback = recovery.action is RecoveryAction.ROLL_BACK
     if run.commit_began:
         await _raise_if_modified(run, is_rollback=is_rollback)
+        saved = await save_databases(run)
+        for error in saved.errors.values():
+            error.changed = "Nothing was changed, and the change is still unfinished."
+        saved.raise_all()
     await change.resume()
     work = run_supervised(run, partial(_run_recovery, run, recovery))
     outcome = await with_proxmox(run, work)

@@ -70,8 +70,8 @@ from corotui.changes.config.model import Plan, ServiceChange, intent_of
 from corotui.changes.config.plan.members import with_member_changes
 from corotui.changes.config.plan.recovery import reload_back_costs_quorum
 from corotui.changes.config.plan.report import revert_sentence
+from corotui.changes.config.proxmox.backups import save_databases
 from corotui.changes.config.proxmox.completion import with_proxmox
-from corotui.changes.config.proxmox.database import SAVE_DATABASE
 from corotui.changes.config.proxmox.ha import pause_ha
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
@@ -80,7 +80,7 @@ from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.nodes import service
-from corotui.engine.nodes.node_plan import STARTS, NodePlan, ServiceAction
+from corotui.engine.nodes.node_plan import STARTS, ServiceAction
 from corotui.engine.observe.supervision import Supervisor
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.outcome import Outcome
@@ -98,7 +98,6 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.file_scripts import sha256_of
-from corotui.ssh.shell import Shell
 from corotui.stack.messages.start_reasons import causal_lines
 
 RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
@@ -508,13 +507,16 @@ async def run_transaction(run: RolloutRun) -> Outcome:
     A failure that leaves the nodes unchanged is raised. Every other result is returned as an Outcome.
     """
     if run.plan.link_detour is not None:
+        saved = await save_databases(run)
+        if saved.failed:
+            await roll_back_staging(run, saved)
         return await run_detour(run, run.plan.link_detour)
     for step in (
         install_missing_packages,
         stage,
         run_config_test,
         prepare_packages,
-        _save_databases,
+        save_databases,
         pause_ha,
         check_unchanged,
         start_maintenance,
@@ -528,17 +530,6 @@ async def run_transaction(run: RolloutRun) -> Outcome:
             result = await roll_back_staging(run, results)
             return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {result}")
     return await run_from_commit(run)
-
-
-async def _save_databases(run: RolloutRun) -> NodeResults[str]:
-    """Copy the database of Proxmox VE's /etc/pve on the planned nodes."""
-    names = run.plan.proxmox.backups if run.plan.proxmox else ()
-
-    async def save(_: NodePlan, shell: Shell) -> str:
-        (await shell.run(SAVE_DATABASE, privileged=True, timeout=60)).expect()
-        return ""
-
-    return await run.run_on_nodes_quietly([node for node in run.plan.nodes if node.name in names], save)
 
 
 async def _check_cluster(run: RolloutRun) -> NodeResults[str]:

@@ -32,6 +32,7 @@ from corotui.changes.config.plan.report import (
     revert_sentence,
     step_sentences,
 )
+from corotui.changes.config.proxmox.database import dropped_guests
 from corotui.changes.config.proxmox.plan import with_publisher
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster
@@ -148,7 +149,7 @@ def make_plan(given: PlanInputs) -> Plan:
         summary=tuple(sentences),
         report=PlanReport(find_drift(inputs), describe_needs(actions), steps, revert),
         failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs), *inputs.additions.refusals),
-        warnings=(*plan.warnings, *_warnings(inputs, plan)),
+        warnings=(*plan.warnings, *_warnings(inputs, plan), *dropped_guests(plan, inputs)),
     )
 
 

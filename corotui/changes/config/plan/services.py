@@ -17,7 +17,7 @@ from corotui.changes.config.plan.report import (
 )
 from corotui.changes.config.plan.returning_data import with_data_checks
 from corotui.changes.config.plan.split_stop import with_remaining_partition
-from corotui.changes.config.proxmox.database import refuse_overwrite
+from corotui.changes.config.proxmox.database import dropped_guests, refuse_overwrite
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
@@ -101,7 +101,7 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     return replace(
         plan,
         summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, order)),
-        warnings=(*plan.warnings, *_warnings(inputs, change, starting)),
+        warnings=(*plan.warnings, *_warnings(inputs, change, starting), *dropped_guests(plan, inputs)),
         failed_checks=(
             *refuse_overwrite(plan, inputs),
             *_refuse_other_version(inputs, starting),

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from corotui.changes.config.proxmox.database import BACKUPS, SAVE_DATABASE
+from corotui.changes.config.proxmox.database import backup_remedy
 from corotui.classes import dataclass
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Remedy, Risk
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.reading import Unread
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.conf.document import ConfNode
 from corotui.engine.approve.refusal import Refusal
@@ -49,15 +50,16 @@ def _node_problems(name: str, facts: NodeFacts) -> Iterator[tuple[str, str]]:
     if pmxcfs is None:
         yield f"{name} does not run Proxmox VE.", "Install Proxmox VE on it first."
         return
-    if pmxcfs.state in (PmxcfsState.STOPPED, PmxcfsState.FROZEN, PmxcfsState.UNKNOWN) or pmxcfs.guests is None:
+    guests = pmxcfs.guest_list
+    if pmxcfs.state in (PmxcfsState.STOPPED, PmxcfsState.FROZEN, PmxcfsState.UNKNOWN) or isinstance(guests, Unread):
         yield f"/etc/pve cannot be read on {name}.", "Check `systemctl status pve-cluster` there."
         return
     if pmxcfs.state is not PmxcfsState.STANDALONE or facts.corosync.conf_file or facts.corosync.authkey:
         step = 'Reinstall it, or follow "Making a node standalone" in `corotui man proxmox`.'
         yield f"{name} still has the corosync.conf or the authkey of a cluster.", step
-    if pmxcfs.guests:
+    if isinstance(guests, Mapping) and guests:
         step = 'Follow "Joining with guests" in `corotui man proxmox`. Do not use `pvecm add --force`.'
-        yield f"{name} has {format_guests(pmxcfs.guests)}. A join replaces its /etc/pve, where they are defined.", step
+        yield f"{name} has {format_guests(guests)}. A join replaces its /etc/pve, where they are defined.", step
     hostname = facts.hostname.partition(".")[0]
     if hostname != name:
         yield f"Proxmox VE will call the node {hostname}, and not {name}.", f"Add it as {hostname}=HOST."
@@ -73,15 +75,14 @@ def _cluster_problems(name: str, facts: Mapping[str, NodeFacts], has_device: boo
         yield "Proxmox VE cannot add a node while the cluster has a quorum device.", step
 
 
-def join_remedies(join: Join) -> tuple[Remedy, Remedy]:
-    """Return what runs on the member, and then on the new node."""
+def join_remedies(join: Join) -> tuple[Remedy, ...]:
+    """Return the backups of both sides, what runs on the member, and last what runs on the new node."""
     name = join.entry.name
     trust = _appended("/etc/pve/priv/authorized_keys", join.user_key)
-    prepare = Remedy(f"save /etc/pve in {BACKUPS}, and let root on {name} log in", join.member, (SAVE_DATABASE, trust))
+    prepare = Remedy(f"let root on {name} log in", join.member, (trust,))
     links = [word for link, own in sorted(join.entry.addresses.items()) for word in (f"--link{link}", own)]
     add = command("pvecm", "add", join.address, "--use_ssh", "--nodeid", str(join.entry.nodeid), *links)
     commands = (
-        SAVE_DATABASE,
         _appended("/root/.ssh/known_hosts", f"{join.address} {join.host_key}"),
         f"cd / && timeout {_JOIN_LIMIT} {add} </dev/null",
         # pvecm leaves the key readable. The node count has changed the token timeout, and the ping timers follow
@@ -89,7 +90,8 @@ def join_remedies(join: Join) -> tuple[Remedy, Remedy]:
         command("chmod", "0400", AUTHKEY_PATH),
         RELOAD,
     )
-    return prepare, Remedy("save /etc/pve likewise, and run `pvecm add`", name, commands, risk=Risk.NODE)
+    joining = Remedy("run `pvecm add`", name, commands, risk=Risk.NODE)
+    return backup_remedy(join.member), backup_remedy(name), prepare, joining
 
 
 def _appended(path: str, line: str) -> str:

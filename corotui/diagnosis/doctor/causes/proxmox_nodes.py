@@ -11,9 +11,9 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id, summarise_conf_of
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import part_of
-from corotui.diagnosis.doctor.standing import NodeStanding, member_states, proxmox_name, standing_of
+from corotui.diagnosis.doctor.standing import NodeStanding, pending_merge, proxmox_name, standing_of
 from corotui.monitor import pmxcfs
-from corotui.stack.facts.pmxcfs import PmxcfsState, describe_overwrite
+from corotui.stack.facts.pmxcfs import PmxcfsState
 
 REMOVED = "proxmox-node-removed"
 JOIN_UNFINISHED = "proxmox-join-unfinished"
@@ -102,8 +102,17 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
 
 
 def diverged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`pmxcfs-diverged`: a node has had quorum on its own. While it still has, that is a split brain."""
-    if node.name in context.ring.members or node.view.quorate or standing_of(context, node) is not NodeStanding.MEMBER:
+    """`pmxcfs-diverged`: a node has had quorum on its own. While it still has, that is a split brain.
+
+    `pmxcfs-unreadable`: that cannot be ruled out.
+    """
+    if not context.is_proxmox:
         return
-    if what := describe_overwrite(node.name, node.facts.pmxcfs, member_states(context)):
+    merge = pending_merge(context)
+    if sum(side.is_quorate for side in merge.sides) > 1:
+        return
+    if what := merge.losses.get(node.name):
         yield Finding(Severity.ERROR, pmxcfs.DIVERGED, what, remedies=(pmxcfs.CHOOSE_DATABASE,))
+    elif node.name in merge.unread:
+        why = "The /etc/pve with more writes replaces the other one. corotui reads that count with sqlite3."
+        yield Finding(Severity.WARNING, pmxcfs.UNREADABLE, merge.gap, why=why)
