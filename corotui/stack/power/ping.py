@@ -8,8 +8,8 @@ from enum import Enum, auto
 from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of, one_line
 from corotui.patterns import regex
-from corotui.ssh.remote_script import TIMEOUT_EXIT_CODE, RemoteScript
-from corotui.ssh.shell import Shell
+from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE, Shell
 
 _NOT_INSTALLED = 127
 # Prints "ADDRESS EXIT_CODE OUTPUT". One write for each address keeps the parallel lines apart.
