@@ -18,7 +18,7 @@ MEANINGS: Final = {
     USAGE: "invalid arguments or an invalid input file",
     UNREACHABLE: "a node was unreachable",
     REFUSED: "refused; nothing was changed",
-    INTERRUPTED: "interrupted by a signal; a running change stops at a safe point",
+    INTERRUPTED: "interrupted by a signal; SIGINT and SIGTERM stop changes at a safe point",
     BROKEN_PIPE: "standard output was closed (broken pipe)",
 }
 """The description of each exit code in the help, the manual pages and the guide."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from corotui.cluster.redaction import SECRET_CONTEXT, redact
@@ -26,6 +26,14 @@ def format_list(items: Sequence[str], *, most: int | None = None) -> str:
     if len(items) < 2:
         return "".join(items)
     return f"{', '.join(items[:-1])} and {items[-1]}"
+
+
+def format_by_node(texts: Mapping[str, str]) -> list[str]:
+    """Return one sentence for each distinct text, with its nodes, such as "db1 and db2: corosync is not running."."""
+    nodes_by_text: dict[str, list[str]] = {}
+    for node, text in texts.items():
+        nodes_by_text.setdefault(text.rstrip("."), []).append(node)
+    return [f"{format_list(nodes)}: {text}." for text, nodes in nodes_by_text.items()]
 
 
 def format_link(link: int | None, ends: Sequence[str]) -> str:

@@ -24,7 +24,7 @@ from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import format_by_node, format_count
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError
 from corotui.engine.approve.approval import Approved, approve, raise_if_changed, raise_new_refusals
@@ -224,6 +224,9 @@ class Rollout(Operations):
         If `refresh` is True, the facts and the plan are refreshed afterwards, which is unnecessary if the program is
         about to exit. `stop`, if given, is used instead of the operation's own stop request.
         """
+        if approved.plan.changed_members:  # a first rollout has them if it takes over the nodes of another cluster
+            with self.store.needing_terminal():
+                return await self._execute(approved, refresh=refresh, stop=stop)
         is_first = isinstance(approved.plan.request, ConfRequest) and self.state.is_setting_up
         with self.store.outlasting_terminal(when=is_first and bool(self.state.facts)):
             return await self._execute(approved, refresh=refresh, stop=stop)
@@ -383,5 +386,4 @@ def _failure_text(outcome: Outcome) -> str:
     """Return the error message for a failed or interrupted change, or "" for any other outcome."""
     if outcome.status is not RolloutStatus.INTERRUPTED and not outcome.has_failed:
         return ""
-    problems = "; ".join(f"{name}: {problem}" for name, problem in outcome.problems.items())
-    return " ".join(filter(None, (outcome.what, problems and f"{problems}.", outcome.next_step)))
+    return " ".join(filter(None, (outcome.what, *format_by_node(outcome.problems), outcome.next_step)))

@@ -236,6 +236,18 @@ class StateStore:
             if self._is_hung_up:
                 self.hang_up()
 
+    @contextmanager
+    def needing_terminal(self) -> Iterator[None]:
+        """Stop the work of the block if the terminal is or gets lost, even inside `outlasting_terminal`."""
+        outer = self._outlasts_terminal
+        self._outlasts_terminal = False
+        if self._is_hung_up:
+            self.hang_up()
+        try:
+            yield
+        finally:
+            self._outlasts_terminal = outer
+
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
         """Run `prepare` in the background, unless a preparation task is already running.
 

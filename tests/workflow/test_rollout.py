@@ -25,6 +25,7 @@ from corotui.diagnosis.doctor.examine import Examination
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import approve
 from corotui.engine.approve.overrides import Overrides
+from corotui.engine.approve.refusal import Override
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import Journal, RunState, RunSubject
 from corotui.engine.requests import KeyChoice, PlanOptions, ServiceRequest
@@ -600,3 +601,36 @@ async def test_failed_query_after_a_change_does_not_claim_that_nothing_was_chang
     notes = [event.text for event in events if isinstance(event, Note) and "No route." in event.text]
     assert len(notes) == 2
     assert not any("Nothing was changed" in note for note in notes)
+
+
+async def test_first_rollout_outlasts_the_terminal(workflow: Workflow, machines: dict[str, Machine]) -> None:
+    plan = await planned_setup(workflow)
+    workflow.hang_up()
+    outcome = await workflow.fixes.execute(with_flags(plan), refresh=False)
+    assert outcome.status is RolloutStatus.DONE
+
+
+@pytest.mark.parametrize("is_setup", [True, False], ids=["apply", "console"])
+async def test_take_over_stops_when_the_terminal_is_lost(
+    directory: Directory, machines: dict[str, Machine], is_setup: bool
+) -> None:
+    def conf_of(cluster: str, prefix: str) -> bytes:
+        nodes = (NodeSpec(f"{prefix}{number}", number, (f"10.77.0.{number}",)) for number in (1, 2, 3))
+        return generate_conf(ClusterSpec(cluster, tuple(nodes)))
+
+    other = conf_of("other", "web").replace(b"10.77.0.", b"10.9.9.")
+    for machine in machines.values():
+        (machine.etc / "corosync.conf").write_bytes(other)
+        (machine.etc / "authkey").write_bytes(b"k" * 256)
+        (await machine.run("systemctl start corosync")).expect()
+    directory.write_conf(conf_of(directory.read_cluster().name, "node"))
+    running = gatherer(lambda name: facts(name, running=1, conf=other.decode()))
+    workflow = opened(directory, machines, gather_facts=running)
+    await workflow.connect_all()
+    changes = workflow.fixes if is_setup else workflow.rollout
+    plan = await (workflow.fixes.plan_setup() if is_setup else workflow.rollout.plan())
+    assert workflow.state.is_setting_up
+    workflow.hang_up()
+    outcome = await changes.execute(with_flags(plan, tuple(Override)), refresh=False)
+    assert outcome.status is RolloutStatus.INTERRUPTED
+    assert on_machines(machines) == {other}

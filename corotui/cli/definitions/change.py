@@ -65,7 +65,8 @@ def plan(parser: Parser) -> None:
 for the cluster to form. Steps that are already done are skipped, so a second `apply` changes nothing.
 
 If corosync fails to start or reload, or the cluster does not form, corotui rolls back the change on all nodes and
-verifies the cluster again. If the command is interrupted or loses its terminal, it stops at the next safe point.
+verifies the cluster again. SIGINT and SIGTERM stop the command at the next safe point. So does SIGHUP or a lost
+terminal, except that an installation, and a first rollout that stops no cluster member, run to their end.
 
 {APPROVAL}""",
     examples={

@@ -147,7 +147,7 @@ The build runs on the build node as an unprivileged user. --install installs the
 uninstalls them.
 
 An archive is unpacked only if its SHA-256 checksum is known and matches. Built packages are cached. Ctrl+C reverts the
-changes on the nodes, and the next run resumes the build.""",
+changes on the nodes, and the next run resumes the build. SIGHUP or a lost terminal does not stop the command.""",
     examples={
         "corotui build --list": "List the known releases",
         "corotui build db --corosync 3.1.9 --install": "Build a release and install it on all nodes",

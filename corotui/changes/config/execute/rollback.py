@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 
 from corotui.changes.config.execute.daemons import (
@@ -28,7 +29,7 @@ from corotui.changes.config.execute.run import (
 from corotui.changes.config.proxmox.completion import complete_rollback
 from corotui.changes.config.proxmox.publishing import is_restoring, restored_conf, restored_sums
 from corotui.cluster.events import ProgressState, StepChanged
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import format_by_node, format_count, format_list
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import (
     LEAVE,
@@ -42,10 +43,11 @@ from corotui.monitor.model import Ring
 from corotui.ssh.fanout import NodeResults, all_errors
 
 
-async def roll_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
+async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) -> tuple[Outcome, NodeResults[str]]:
     """Roll back files and daemons, and wait for the restored nodes to form a cluster.
 
     Returns the outcome and the result of each node, which is an error unless the node was verified as restored.
+    For `reported`, see `describe_rollback`.
     """
     failures = await _restore(run)
     before = (
@@ -55,13 +57,13 @@ async def roll_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
     restored = tuple(name for name in before if name not in failures.errors)
     if not restored:
         remaining = await _verify_and_end(run, failures)
-        return Outcome(RolloutStatus.UNDONE, describe_rollback(remaining)), remaining
+        return Outcome(RolloutStatus.UNDONE, describe_rollback(remaining, reported)), remaining
     expected = ExpectedRing(restored, run.plan.node_names, absent=run.plan.members.absent)
     await restart_device(run)
     ring = await confirm_ring(run, expected, is_part=failures.failed)
     # Verify after the wait, because a daemon with another config_version exits only when it joins.
     remaining = await _verify_and_end(run, failures)
-    result_text = f"{describe_rollback(remaining)} {_describe_restored_cluster(ring, len(before))}"
+    result_text = f"{describe_rollback(remaining, reported)} {_describe_restored_cluster(ring, len(before))}"
     undone = Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before))
     return with_device_problems(undone, await device_problems(run, ring, run.plan.current_conf)), remaining
 
@@ -151,12 +153,19 @@ async def verify_rollback(
     return NodeResults({**nodes.by_node, **errors})
 
 
-def describe_rollback(remaining: NodeResults[str]) -> str:
-    """Describe the result of a rollback, given the result of each node."""
+def describe_rollback(remaining: NodeResults[str], reported: Mapping[str, str] | None = None) -> str:
+    """Describe the result of a rollback, given the result of each node.
+
+    `reported` has the problem of each node that caused the rollback. The same error is not repeated.
+    """
     if not remaining.failed:
         return ALL_RESTORED
     sentences = [f"The rollback is not complete on {format_list(list(remaining.errors))}."]
-    sentences += [f"{name}: {error.what.rstrip('.')}." for name, error in remaining.errors.items()]
+    errors = {}
+    for name, error in remaining.errors.items():
+        if error.what not in (reported or {}).get(name, ""):
+            errors[name] = error.what
+    sentences += format_by_node(errors)
     if remaining.ok:
         sentences.append(f"Restored and verified {format_list(list(remaining.ok))}.")
     return " ".join(sentences)
