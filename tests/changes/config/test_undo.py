@@ -8,6 +8,7 @@ import pytest
 
 from corotui.cli.outcome import exit_code
 from corotui.cluster.events import Event, ProgressState, StepChanged
+from corotui.cluster.finding import Finding, Severity
 from corotui.directory.directory import Directory
 from corotui.engine.approve.refusal import Override
 from corotui.engine.record.journal import describe_interrupted
@@ -228,3 +229,23 @@ async def test_keep_failed_option_skips_rollback(formed: Machines) -> None:
     assert formed.confs == {plan.conf}
     assert [running_conf(formed[name]) for name in ("node1", "node2")] == [plan.conf] * 2
     assert not formed["node3"].running
+
+
+async def test_start_without_effect_fails_its_step_and_is_reported_once(formed: Machines) -> None:
+    node = formed["node1"]
+    stub = (node.root / "bin/systemctl").read_text()
+    node.install("systemctl", f'[ "$1" != restart ] || set -- stop corosync\n{stub}')
+    stopped = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on node1.", node="node1")
+    cause = Finding(Severity.ERROR, "disk-full", "/var is full on node1.", node="node1")
+
+    async def diagnose(_: Shells) -> tuple[Finding, ...]:
+        return stopped, cause
+
+    events: list[Event] = []
+    outcome = await formed.apply(ROLLED, events.append, diagnose=diagnose)
+    starts = [e.state for e in events if isinstance(e, StepChanged) and (e.step, e.node) == ("start", "node1")]
+    assert starts == [ProgressState.RUNNING, ProgressState.FAILED]
+    assert (outcome.status, list(outcome.problems)) == (RolloutStatus.FAILED, ["node1"])
+    assert cause.what in outcome.what
+    assert stopped.what not in outcome.what
+    assert outcome.problems["node1"].partition(". ")[0] not in outcome.what

@@ -213,7 +213,12 @@ async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
     except (CorotuiError, ExceptionGroup):
         return failed
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    reasons = [finding.what for finding in errors if finding.code not in TRANSIENT_CODES]
+    reasons = []
+    for finding in errors:
+        # The node's problem already reports a stopped daemon. Only the reason for that would be new.
+        is_known = finding.code == "daemon-stopped" and finding.node in (None, *failed.problems)
+        if finding.code not in TRANSIENT_CODES and not is_known:
+            reasons.append(finding.what)
     return replace(failed, what=" ".join((failed.what, *reasons[:3])))
 
 
@@ -306,7 +311,7 @@ async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
         return replace(failed, what=what, next_step=f"Bring the missing members back. {RECOVER}")
     run.note(f"{failed.what} Rolling back.")
     run.ignore_stop_requests()  # an earlier stop request must not cut the rollback short
-    undone, remaining = await roll_back(run)
+    undone, remaining = await roll_back(run, failed.problems)
     if remaining.failed:
         return replace(
             failed,
