@@ -380,7 +380,7 @@ class Queries:
         return {"watchdog": watchdog and "present", "disks": "", "agents": agents.replace(" ", "\n")}
 
     def fencing(self, *peers: str) -> Sections:
-        sections: Sections = {"disabled": ""}
+        sections: Sections = {"disabled": "", "needrestart": ""}
         for position, peer in enumerate(peers):
             names = [name for name in self._cluster.cib.devices() if name.endswith(peer)]
             sections[f"devices-{position}"] = "\n".join((*names, f"{len(names)} fence devices found"))
