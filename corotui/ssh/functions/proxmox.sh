@@ -9,8 +9,8 @@ is_proxmox() {
     return 1
 }
 
-# pve_limit SECONDS TOOL...: run a tool that accesses /etc/pve, print its stdout and stderr, and return its exit code, or
-# 124 on timeout, or 125 if it did not run. Even `[ -e ]` and redirections can block there, so they belong inside the tool.
+# pve_limit SECONDS TOOL...: run a tool that accesses /etc/pve, print its stdout and stderr, and return its exit code:
+# 124 on timeout, and 125 if it did not run. Even `[ -e ]` and redirections can block there, so they belong in the tool.
 #
 # Once pmxcfs has accepted a request, not even SIGKILL ends the process until pmxcfs replies. The tool therefore gets a
 # private pipe, which no caller waits for. To keep such processes from piling up, return 124 immediately while an
@@ -53,7 +53,7 @@ pmxcfs_mount() {
 }
 
 # pmxcfs_copy LABEL FILE: print "LABEL SHA256 VERSION" for a corosync.conf, nothing if it does not exist, or else
-# "LABEL-unread". Like pmxcfs, use the first config_version in the text, even in a comment (pve-cluster 9.1, cfs-utils.c).
+# "LABEL-unread". Like pmxcfs, use the first config_version in the text, even in a comment (cfs-utils.c).
 pmxcfs_copy() {
     local content sum number code=0
     if [ "$1" = shared ]; then
@@ -149,9 +149,10 @@ pmxcfs_query() {
     limit 3 sqlite3 -init /dev/null "file:$database?mode=ro&$access=1" "$1"
 }
 
-# pmxcfs_stored_guests: print the guests in the database as /etc/pve/.vmlist has them, for a pmxcfs that does not answer.
+# pmxcfs_stored_guests: print the guests in the database as /etc/pve/.vmlist has them. This needs no pmxcfs.
 pmxcfs_stored_guests() {
-    pmxcfs_query "select json_object('ids', json_group_object(rtrim(file.name, '.conf'), json_object('node', node.name)))
+    pmxcfs_query "select json_object('ids',
+        json_group_object(rtrim(file.name, '.conf'), json_object('node', node.name)))
         from tree file, tree kind, tree node, tree top
         where file.parent = kind.inode and kind.parent = node.inode and node.parent = top.inode and top.parent = 0
         and top.name = 'nodes' and kind.name in ('qemu-server', 'lxc', 'openvz') and file.name glob '[1-9]*.conf'"
