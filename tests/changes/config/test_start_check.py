@@ -86,3 +86,11 @@ async def test_error_of_the_service_manager_is_quoted(machine: Machine) -> None:
     machine.install("systemctl", "echo 'Failed to connect to bus' >&2; exit 1")
     with pytest.raises(WorkError, match="Failed to connect to bus"):
         await service.change_corosync(START, machine)
+
+
+async def test_pacemaker_that_never_appears_is_not_awaited_until_the_timeout(machine: Machine) -> None:
+    machine.install("systemctl", "")
+    machine.install("sleep", 'echo >>"$ROOT/slept"')
+    with pytest.raises(service.PacemakerStartError):
+        await service.start_pacemaker(START, machine)
+    assert len((machine.root / "slept").read_text()) == 10
