@@ -102,8 +102,10 @@ class CommandError(WorkError):
 class CommandStoppedError(WorkError):
     """corotui terminated a command.
 
-    `stdout` is the output so far, or empty if the output is secret. `stdout` is never included in a message.
+    `stdout` and `stderr` are the output so far, or empty if the output is secret. They are never included in a message.
     """
+
+    stderr = b""
 
     def __init__(self, what: str, *, node: str, command: str, stdout: bytes = b"") -> None:
         super().__init__(f"`{command}` {what}", node=node, changed="")

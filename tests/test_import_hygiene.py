@@ -29,7 +29,15 @@ COMMON = (
 )
 """The packages and modules that every command may import."""
 LOGS = ("stack.logs", "stack.messages")
-LOCAL_TOOLS = ("ssh.commands", "ssh.fanout", "ssh.local", "ssh.prompts", "ssh.remote_script", "ssh.shell")
+LOCAL_TOOLS = (
+    "ssh.commands",
+    "ssh.fanout",
+    "ssh.local",
+    "ssh.prompts",
+    "ssh.remote_script",
+    "ssh.shell",
+    "ssh.tool_reports",
+)
 """The modules that run Pacemaker's tools on this machine."""
 CIB = (
     *LOCAL_TOOLS,

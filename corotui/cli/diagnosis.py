@@ -16,6 +16,7 @@ from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
     PROBLEMS_ENDED,
+    TOOL_HUNG,
     UNEXPLAINED,
     Finding,
     Remedy,
@@ -73,6 +74,7 @@ def print_diagnosis(
         {"healthy": is_healthy, "health": health, **counts, **lead, "findings": findings, "limits": list(limits)}
     )
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
+    gaps = out.gap_lines(with_timeouts=not any(finding.code == TOOL_HUNG for finding in findings))
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
     if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
         out.data(Prose(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}."))
@@ -82,11 +84,13 @@ def print_diagnosis(
         else:
             out.data(Prose(f"{out.mark('info')} {_UNPROVEN} {summary}"))
         out.findings(findings, title="")
+        out.lines(gaps)
         return
     head = [Prose(guidance.impact)] if guidance.impact else []
     steps = _next_step_lines(guidance, is_verbose=out.verbose)
     if steps and (len(shown) > 1 or out.verbose):
         steps.insert(0, "")
+    steps += gaps
     rows = _free_rows(out, [*head, *steps])
     is_long = guidance.finding is not None and _rows_of(out, shown) + len(shown) + 1 > rows
     out.lines(head)
@@ -103,7 +107,7 @@ def print_diagnosis(
     out.refer_to_manual([*urgent, *less_urgent], after=_DETAILS_HINT if has_problem else "")
     if not has_problem:
         out.info(Prose(f"{summary} {_DETAILS_HINT}" if shown != ordered and not out.verbose else summary))
-    if not source and not steps and any(finding.chosen_remedies for finding in findings):
+    if not source and steps == gaps and any(finding.chosen_remedies for finding in findings):
         out.info("Use `--fix CODE` to review and apply a fix.")
 
 

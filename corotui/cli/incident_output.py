@@ -71,6 +71,7 @@ def print_incidents(report: IncidentReport, at: PastPeriod | None, args: argpars
             list(_link_failures(report, show_lines=args.lines)),
             ["Logs read:", *(f"  {sentence}" for sentence in coverage_text(report))],
         )
+    out.lines(out.gap_lines())
     if has_unread_lines(report):
         out.important("Warning: a part of the input was not read, so the answer may be incomplete.")
     return exit_codes.DONE

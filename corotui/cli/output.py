@@ -24,6 +24,8 @@ from corotui.cli.prose import Prose, wrap_prose
 from corotui.cluster import events
 from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut, Severity
+from corotui.cluster.gap_log import GapLog
+from corotui.cluster.gaps import FailureKind, describe_gaps
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
@@ -32,6 +34,8 @@ from corotui.manual import manual_hint
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""
+ANSWER_EVENTS = (None, "plan", "ring")
+"""The `event` of the documents that answer a question, unlike those that report progress."""
 
 
 class OutputError(OSError):
@@ -52,6 +56,9 @@ class Output:
         """The cluster that suggested commands refer to."""
         self.unseen_warnings: Sequence[str] | None = None
         """The first lines of the last plan, if they are not on the terminal. None if no plan was printed."""
+        self.gap_log = GapLog()
+        """What the command's queries could not read."""
+        self.has_named_gaps = False
         self._status = ""
         self._question = ""  # the active prompt, which is kept on the last line of the terminal
         self.prompts_cancelled = False
@@ -75,10 +82,14 @@ class Output:
         """With --json, write one JSON document on one line of stdout and flush it.
 
         The schema version is added (see `corotui schema`), and control and invisible characters are escaped. Objects in
-        `value` must have a `to_json` method.
+        `value` must have a `to_json` method. An answer or a plan gets the key `not_checked` if a query has left a gap.
         """
         if not self.json:
             return
+        gaps = self.gap_log.gaps
+        if gaps and value.get("event") in ANSWER_EVENTS:
+            value = {**value, "not_checked": gaps}
+            self.has_named_gaps = True
         text = outgoing_json(json.loads(encode({"schema": VERSION, **value})))
         if not can_encode(text, sys.stdout.encoding):
             text = json.dumps(json.loads(text))
@@ -89,6 +100,12 @@ class Output:
         """Write one line of the result to stdout, unless --json is set."""
         if not self.json:
             self._write_data(self._prepare(line, sys.stdout))
+
+    def gap_lines(self, *, with_timeouts: bool = True) -> list[str]:
+        """Return the lines that name what was not checked. The caller must print them."""
+        self.has_named_gaps = True
+        gaps = [gap for gap in self.gap_log.gaps if with_timeouts or gap.failure.kind is not FailureKind.TIMED_OUT]
+        return [Prose(line) for line in describe_gaps(gaps, with_errors=self.verbose)]
 
     def lines(self, *groups: Sequence[str]) -> None:
         """Write groups of result lines, separated by empty lines."""

@@ -35,6 +35,7 @@ def warning_lines(out: Output, text: PlanText) -> list[str]:
 
 def print_text(out: Output, text: PlanText, *more: Sequence[str]) -> None:
     """Print a plan on stdout, with further paragraphs after its steps."""
+    more = (*more, out.gap_lines())
     groups = _paragraphs(out, text, more)
     if _overflows(out, groups):
         groups = _paragraphs(out, replace(text, steps=_run_together(text.steps)), more)

@@ -15,6 +15,7 @@ def print_review(result: Review, out: Output) -> int:
     if result.findings:
         out.data()
     out.findings(result.findings)
+    out.lines(out.gap_lines())
     out.refer_to_manual(result.findings)
     for sentence in result.limits:
         out.info(sentence)

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from corotui.changes.failover_test.model import CaseProblem, CaseTimes, LoggedEvidence, NodeBoots, SkippedCase
-from corotui.cli.output import VERSION
+from corotui.cli.output import ANSWER_EVENTS, VERSION
+from corotui.cluster.gaps import QueryGap
 from corotui.diagnosis.incidents.json_form import schema_definitions
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.observe.hanging_writes import BlindPeriod
@@ -42,6 +43,13 @@ _DERIVED = (
 )
 
 
+_NOT_CHECKED = {
+    "description": "What a failed tool has left unread on a node. The key is missing if everything was read.",
+    "type": "array",
+    "items": {"$ref": "#/$defs/QueryGap"},
+}
+
+
 def load_schemas() -> dict[str, Any]:  # Any: JSON
     """Return the JSON Schemas of all --json output.
 
@@ -60,6 +68,11 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())
     known["documents"]["change"] = _change_document()
+    known["$defs"]["QueryGap"] = json_schema(QueryGap)
+    for document in known["documents"].values():
+        properties = document.get("properties")
+        if properties is not None and properties.get("event", {}).get("const") in ANSWER_EVENTS:
+            properties["not_checked"] = _NOT_CHECKED
     return known
 
 

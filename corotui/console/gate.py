@@ -11,6 +11,8 @@ from functools import partial
 from typing import Generic
 
 from corotui.classes import dataclass
+from corotui.cluster.gap_log import GapLog, noting_gaps
+from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.console.session import Session
 from corotui.engine.approve.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
@@ -34,6 +36,7 @@ class PlanDialog(Generic[P]):
     """Replaces the three fields above."""
     on_move: Callable[[], object] | None = None
     """Called if the operator chooses to move Pacemaker resources first. None if the resources cannot be moved."""
+    gaps: Sequence[QueryGap] = ()
 
 
 Prepare = Callable[[], Awaitable[PlanDialog[P] | None]]
@@ -47,11 +50,12 @@ async def plan_and_confirm(
 
     `notice` is shown as a warning. `if_none` is the message if `prepare` returns None.
     """
-    dialog = await prepare()
+    with noting_gaps(GapLog()) as log:
+        dialog = await prepare()
     if dialog is None:
         console.show_message(f"{notice} {if_none}".strip())
     else:
-        confirm_plan(console, dialog, prepare, notice, if_none=if_none)
+        confirm_plan(console, replace(dialog, gaps=log.gaps), prepare, notice, if_none=if_none)
 
 
 def confirm_plan(
@@ -76,6 +80,7 @@ def confirm_plan(
             await plan_and_confirm(console, prepare, f"{error.what} {error.changed}".rstrip(), if_none=if_none)
 
     text = dialog.text or describe_plan(plan, dialog.lines, dialog.warnings, command_lines(dialog.commands))
+    text = replace(text, steps=(*text.steps, *describe_gaps(dialog.gaps)))
     if notice:
         text = replace(text, risks=(notice, *text.risks))
     start = partial(console.background.start, run)

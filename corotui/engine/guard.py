@@ -196,7 +196,8 @@ class Guard:
         if not needs_quorum:
             if self.accepted.covers(Harm(HarmKind.QUORUM_LOSS)):
                 return None
-            if not ring.quorate:  # there is nothing to lose, and the restart may be the repair
+            # Without quorum, there is nothing to lose, and the restart may be the repair.
+            if not ring.quorate and not ring.is_quorum_unread:
                 return None
         forecast = forecast_stop(ring, nodes)
         if forecast.keeps_quorum:

@@ -401,6 +401,8 @@ def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
 def _corosync_problems(ring: Ring) -> list[HealthProblem]:
     """Unlike a change, monitoring does not need SSH access to the members in `Ring.unchecked`."""
     expected = ring.expected or ExpectedRing(())
+    if ring.is_quorum_unread and not any(view.is_quorum_known for view in ring.nodes):
+        return []
     checked = tuple(name for name in expected.nodes if name not in ring.unchecked)
     return ring_problems(ring, replace(expected, nodes=checked))
 

@@ -24,6 +24,7 @@ from corotui.cluster.finding import (
     Severity,
     by_severity,
 )
+from corotui.cluster.gaps import Topic, cause_of
 from corotui.cluster.limits import beyond_limits, joined
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf.document import running_nodes
@@ -50,6 +51,7 @@ DEVICE_NOT_VOTING = "qdevice-no-vote"
 def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     """Merge the views of all nodes, and compare the result with the expected state."""
     expected = expected_ring.nodes
+    views = with_peers_quorum(views)
     if absent := expected_ring.absent:
         views = [replace(view, links=tuple(link for link in view.links if link.peer not in absent)) for view in views]
     unconfigured = {view.name for view in views if _is_unconfigured(view)}
@@ -103,6 +105,28 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         unchecked=unchecked,
         expected=expected_ring,
     )
+
+
+def with_peers_quorum(views: Sequence[NodeView]) -> list[NodeView]:
+    """Return the views, in which a node whose quorum was not read has that of another member of its partition."""
+    completed = []
+    for view in views:
+        for peer in () if view.is_quorum_known else responding_views(views):
+            if peer.ring_id and view.name in peer.members and set(view.members) in (set(), set(peer.members)):
+                view = replace(
+                    view,
+                    ring_id=peer.ring_id,
+                    members=peer.members,
+                    quorate=peer.quorate,
+                    expected_votes=peer.expected_votes,
+                    total_votes=peer.total_votes,
+                    quorum=peer.quorum,
+                    flags=peer.flags,
+                    device=peer.device,
+                )
+                break
+        completed.append(view)
+    return completed
 
 
 def _as_unchecked(view: NodeView, expected: ExpectedRing) -> NodeView:
@@ -236,6 +260,8 @@ def describe_membership_problem(
         return "is running corosync, but corosync is not responding"
     if not view.running:
         return "is not running corosync"
+    if not view.is_quorum_known:
+        return f"cannot report its quorum ({cause_of(view.gaps, Topic.QUORUM)})"
     if view.rejects_clients:
         return "is running corosync, but corosync rejects connections from its tools"
     if missing := [name for name in members if name not in view.members]:
@@ -350,7 +376,7 @@ def membership_findings(
     split = [part for part in quorate if main is not None and not set(part.members) & set(main.members)]
     if main is not None and split:
         findings.append(_separate_rings((main, *split)))
-    if main is None and parts:
+    if main is None and (parts or any(view.name in unheard and not view.is_quorum_known for view in views)):
         findings.append(_without_quorum(views, parts, expected, unheard))
     if split and all(part.is_complete for part in quorate):
         return findings
@@ -393,12 +419,15 @@ def _without_quorum(
     views: Sequence[NodeView], parts: tuple[Partition, ...], expected: Sequence[str], unheard: Sequence[str]
 ) -> Finding:
     evidence = tuple(_partition_evidence(part) for part in parts)
-    forced = force_quorum_remedies(views, parts[0].reporters[0])
+    forced = force_quorum_remedies(views, parts[0].reporters[0]) if parts else ()
     if unheard:
         manual = "If these nodes cannot return in time, `corotui doctor` offers to continue without them."
         if forced:  # on Proxmox VE, the doctor has no such step
             removal = command("corotui", "member", "remove", *unheard, "--dead")
             manual = f"Power them on, or repair their network. If they are off and will never return, run `{removal}`."
+        if any(view.name in unheard and not view.is_quorum_known for view in views):
+            what = f"Quorum is unknown, because it was not read on {joined(unheard)}."
+            return Finding(Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, certain=False)
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,

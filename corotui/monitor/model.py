@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.gaps import QueryGap, Topic, has_read
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.change_record import KnownChanges
 from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wording
@@ -167,6 +168,13 @@ class NodeView:
     """What the node knows about unfinished changes of corotui."""
     is_outdated: bool = field(default=False, metadata=TRANSIENT)
     """Whether the node has signaled a change whose details have not been fetched yet."""
+    gaps: tuple[QueryGap, ...] = field(default=(), metadata=TRANSIENT)
+    """What was not read. The fields of those topics have their defaults, which say nothing about the node."""
+
+    @property
+    def is_quorum_known(self) -> bool:
+        """False if the node's tool has failed, and no other member has reported the quorum of its partition."""
+        return has_read(self.gaps, Topic.QUORUM) or bool(self.ring_id)
 
     @property
     def is_responding(self) -> bool:
@@ -368,6 +376,11 @@ class Ring:
         return self.quorate or not self.unheard
 
     @property
+    def is_quorum_unread(self) -> bool:
+        """True if nodes may have quorum although they answer, because their tool has failed."""
+        return any(view.reachable and view.name in self.unheard and not view.is_quorum_known for view in self.nodes)
+
+    @property
     def quorum_text(self) -> str:
         """The cluster's quorum state as text for display."""
         if self.quorate:
@@ -532,4 +545,4 @@ def runs_only_default_conf(views: tuple[NodeView, ...]) -> bool:
 
 def responding_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
     """Return the views of the nodes whose corosync reported its members in the last query."""
-    return tuple(view for view in views if view.is_responding and view.members)
+    return tuple(view for view in views if view.is_responding and view.members and view.is_quorum_known)

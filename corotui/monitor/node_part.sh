@@ -21,6 +21,14 @@ end_all() {
     exit 1
 }
 
+# pause SECONDS: like sleep. If sleep does not wait, the script ends, because its loops would spin.
+pause() {
+    read -r slept_at _ </proc/uptime
+    sleep "$1"
+    read -r woke_at _ </proc/uptime
+    [ "${woke_at%%.*}" -gt "${slept_at%%.*}" ] || end_all
+}
+
 # Read the keepalives from corotui. stdin closes if corotui is gone.
 read_keepalives() {
     while read -r _; do echo keepalive; done
@@ -40,7 +48,7 @@ clock_ahead() {
 
 tick() {
     ahead=$(clock_ahead)
-    while sleep "$beat"; do
+    while pause "$beat"; do
         kill -0 "$shell" 2>/dev/null || end_all
         jump=$(($(clock_ahead) - ahead))
         ahead=$((ahead + jump))
@@ -80,8 +88,8 @@ follow_quorum() {
 
 # Wait until the daemon accepts connections. `follow_quorum` also ends during daemon startup or if /dev/shm is full.
 await_daemon() {
-    sleep 1
-    until grep -q '@cmap' /proc/net/unix; do sleep 1; done
+    pause 1
+    until grep -q '@cmap' /proc/net/unix; do pause 1; done
     echo begun
 }
 
@@ -111,7 +119,7 @@ take_sample() {
 # mount would delay the heartbeats.
 follow_files() {
     known=$(change_state)
-    while sleep "$beat"; do
+    while pause "$beat"; do
         current=$(change_state; ! is_proxmox || pmxcfs_state)
         [ "$current" = "$known" ] || echo files
         known=$current
@@ -210,6 +218,15 @@ for tool in stdbuf corosync-quorumtool corosync-cmapctl; do
         exit 0
     fi
 done
+# With a broken tool, this script would miss changes without any sign. corotui then polls the node.
+broken=
+check_basics 'date +/' 'grep .' 'sed -n p' </dev/null
+limit 2 sleep 0 </dev/null >/dev/null 2>&1 || broken="$broken sleep"
+answer_of 2 stdbuf --version </dev/null >/dev/null 2>&1 || broken="$broken stdbuf"
+if [ -n "$broken" ]; then
+    echo "broken:$broken"
+    exit 0
+fi
 case $(stdbuf --version 2>/dev/null </dev/null) in *GNU*) has_gnu_stdbuf=yes ;; *) has_gnu_stdbuf= ;; esac
 : | {
     exec 8<>/proc/self/fd/0

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic, has_read
 from corotui.cluster.limits import MAX_LINES
 from corotui.cluster.text import one_line, parse_int
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
@@ -17,7 +19,9 @@ from corotui.monitor.expected import nodeid_from_ipv4
 from corotui.monitor.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.monitor.stability.model import NodeLoad
 from corotui.patterns import regex
-from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_seen
+from corotui.ssh.shell import TIMEOUT_EXIT_CODE
+from corotui.ssh.tool_reports import error_line
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
 
 NO_PROVIDER = "NoProvider"
@@ -39,6 +43,11 @@ ERROR_TEXTS = {
     ErrorReason.NO_SPACE: "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)",
 }
 _ERROR_CODES = {"CS_ERR_LIBRARY": 2, "CS_ERR_TRY_AGAIN": 6, "CS_ERR_ACCESS": 11, "CS_ERR_NO_SPACE": 15}
+OWN_GAPS: Mapping[str, Topic | None] = dict.fromkeys(("cmap", "objects", "cfgtool", "quorumtool"))
+"""The sections of corosync's tools. Only their output shows whether the daemon has failed, or the tool."""
+_SKIPPED = 125
+_TOOL_HANGS = 126  # see `ask` in ssh/functions/tools.sh
+_TOOL_FAILURES = {0: FailureKind.SILENT, _TOOL_HANGS: FailureKind.TIMED_OUT, 127: FailureKind.MISSING}
 _REASONS = {2: ErrorReason.NOT_RUNNING, 6: ErrorReason.BUSY, 11: ErrorReason.NO_ACCESS, 15: ErrorReason.NO_SPACE}
 """The meaning of corosync's error codes (cs_error_t)."""
 
@@ -63,6 +72,8 @@ class NodeReport:
     """Output of `corosync-quorumtool -s`; None if it did not run."""
     left_out: tuple[str, ...] = ()
     """One message for each command whose output exceeded a size limit."""
+    gaps: tuple[QueryGap, ...] = ()
+    """What the tools could not read, although the daemon did not refuse it."""
     late_token: tuple[float, float] | None = None
     """The time and length of the last long token delay, as in `NodeView.late_token`."""
     clock_jump: tuple[float, float] | None = None
@@ -86,7 +97,7 @@ class NodeReport:
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
     """Parse a node's script output into a report. Never raises; unparsable output is kept in `sections`."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
     values = tools.parse_map(text("cmap")) if "cmap" in sections else tools.parse_objects(text("objects"))
     stats = tools.parse_map(text("stats"))
     # A part of this output looks valid, but has fewer members, votes or flags.
@@ -103,7 +114,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: flo
         for source, unit, count, limit in counts
         if count > limit
     ]
-    return NodeReport(
+    report = NodeReport(
         node=node,
         taken_at=taken_at,
         sections=sections,
@@ -113,6 +124,35 @@ def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: flo
         quorum=quorum,
         left_out=(*describe_limits(sections)[1], *exceeded),
     )
+    return replace(report, gaps=tuple(_tool_gaps(report)))
+
+
+def _tool_gaps(report: NodeReport) -> Iterator[QueryGap]:
+    """Yield a gap for each tool that has neither printed a result nor passed on an error of the daemon."""
+    sections = report.sections
+    if all(sections.get(name, OutputSection("", 127)).exit_code == 127 for name in OWN_GAPS):
+        return  # the package is not installed
+    has_provider = not report.cmap or "quorum.provider" in report.cmap
+    for name, tool, topic, has_result in (
+        ("cmap", "corosync-cmapctl", Topic.SETTINGS, bool(report.cmap)),
+        ("objects", "corosync-objctl", Topic.SETTINGS, bool(report.cmap)),
+        ("cfgtool", "corosync-cfgtool", Topic.LINKS, report.status is not None),
+        ("quorumtool", "corosync-quorumtool", Topic.QUORUM, report.quorum is not None or not has_provider),
+    ):
+        section = sections.get(name)
+        if section is None or has_result or section.exit_code in (None, _SKIPPED, TIMEOUT_EXIT_CODE):
+            continue
+        if _is_daemons_error(section.text):
+            continue
+        kind = _TOOL_FAILURES.get(section.exit_code, FailureKind.FAILED)
+        error = error_line(section.text, tool)
+        if error:
+            kind = FailureKind.FAILED
+        yield QueryGap(report.node, topic, ToolFailure(tool, kind, section.exit_code, error))
+
+
+def _is_daemons_error(text: str) -> bool:
+    return error_code(text) is not None or "initialize" in text or "initialise" in text
 
 
 def _count_lines(text: str) -> int:
@@ -135,7 +175,7 @@ def knet_counters(stats: Mapping[str, str]) -> KnetCounters:
 
 def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     """Return the view of a node that responded. IDs that are not in `names` are looked up in the running nodelist."""
-    queries = {name: section for name, section in report.sections.items() if name not in ("version", SECTION)}
+    queries = {name: section for name, section in report.sections.items() if _waits_for_daemon(name, section)}
     hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
     responded = bool(report.cmap) or report.quorum is not None or report.status is not None
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
@@ -146,6 +186,9 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     quorum = report.quorum or tools.QuorumStatus()
     ids = tuple(member.node_id for member in quorum.members) or tools.member_ids(report.cmap)
     flags, quorate = _quorate(report, quorum, ids, known)
+    # Without the daemon, `ask` prints an error of its own for each tool.
+    outputs = [section.text for name, section in report.sections.items() if name in OWN_GAPS]
+    has_only_gaps = not has_read(report.gaps, Topic.QUORUM) and not any(map(_is_daemons_error, outputs))
     reason: ErrorReason | None
     if hung_tools:
         reason = ErrorReason.TIMEOUT
@@ -153,7 +196,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     elif cut_off := [name for name, section in report.sections.items() if section.is_cut_off]:
         reason = ErrorReason.OTHER
         error = f"the output of `{cut_off[0]}` was cut off"
-    elif responded:
+    elif responded or has_only_gaps:
         error = _explain_missing_quorum(report, flags)
         reason = ErrorReason.OTHER if error else None
     else:
@@ -162,13 +205,13 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE, ErrorReason.BUSY)
     # Node IDs in 1.4 are not meaningful to users, so its members are shown by address.
     named = {**{member: addresses.get(member, [str(member)])[0] for member in ids}, **known}
-    version = _VERSION.search(text_of(report.sections, "version"))
+    version = _VERSION.search(text_seen(report.sections, "version"))
     return NodeView(
         name=report.node,
         reachable=True,
         taken_at=report.taken_at,
         corosync_version=version[1] if version else "",
-        running=responded or bool(hung_tools) or refuses,
+        running=responded or bool(hung_tools) or refuses or has_only_gaps,
         hung=bool(hung_tools) or reason is ErrorReason.BUSY,
         node_id=report.node_id,
         ring_id=quorum.ring_id,
@@ -188,16 +231,22 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         rings_formed=counter(report, "operational_entered"),
         join_counts=tools.join_counts(report.cmap, ids),
         device=_device(report, quorum, named),
-        pmxcfs=parse_pmxcfs(text_of(report.sections, "pmxcfs")),
+        pmxcfs=parse_pmxcfs(text_seen(report.sections, "pmxcfs")),
         settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_complete else {},
         last_pause=tools.last_pause(report.stats),
         late_token=report.late_token,
         clock_jump=report.clock_jump,
         load=report.load,
         has_pacemaker="pacemaker" in report.sections,
-        changes=parse_node_changes(report.node, text_of(report.sections, SECTION)),
+        changes=parse_node_changes(report.node, text_seen(report.sections, SECTION)),
         is_outdated=report.is_outdated,
+        gaps=report.gaps,
     )
+
+
+def _waits_for_daemon(name: str, section: OutputSection) -> bool:
+    """True if a timeout in this section would show that corosync does not respond."""
+    return name not in ("version", SECTION) and section.exit_code != _TOOL_HANGS and not section.failures
 
 
 def _with_running_ids(names: Mapping[int, str], addresses: Mapping[int, Sequence[str]]) -> dict[int, str]:
@@ -247,7 +296,7 @@ def _member_blocks(report: NodeReport) -> int:
     Each ring lists every node, with another address. All member addresses have the same key in the object database,
     so they are counted in the raw output. corosync-objctl prints the options of a ring before its members.
     """
-    rings = _RING_OPTION.split(text_of(report.sections, "objects"))
+    rings = _RING_OPTION.split(text_seen(report.sections, "objects"))
     return max(len(set(_MEMBER_ADDRESS.findall(ring))) for ring in rings)
 
 
@@ -260,7 +309,7 @@ def _links(report: NodeReport, named: Mapping[int, str], ids: tuple[int, ...]) -
 
     A link that is in the running nodelist but not in knet is returned as neither enabled nor connected.
     """
-    if report.left_out:
+    if report.left_out or not (knet_counters(report.stats) or has_read(report.gaps, Topic.LINKS) or report.status):
         return ()
     own = report.node_id
     table = knet_counters(report.stats)
@@ -343,7 +392,7 @@ def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
             return ErrorReason.OTHER, f"corosync's tools failed with error {code}"
         return reason, ERROR_TEXTS[reason]
     raw = next((section.text for section in outputs if section.text.strip()), "")
-    if "initialize" in raw or "initialise" in raw:
+    if _is_daemons_error(raw):
         return ErrorReason.NOT_RUNNING, ERROR_TEXTS[ErrorReason.NOT_RUNNING]
     return ErrorReason.OTHER, one_line(raw, limit=_MAX_ERROR_LENGTH) or "corosync's tools printed nothing"
 
@@ -352,6 +401,6 @@ def _explain_missing_quorum(report: NodeReport, flags: tuple[str, ...]) -> str:
     section = report.sections.get("quorumtool", MISSING_SECTION)
     if report.quorum is not None or section.exit_code == 127 or NO_PROVIDER in flags:
         return ""
-    if section.exit_code and not section.text.strip():
-        return f"corosync-quorumtool returned {section.exit_code} and printed nothing"
+    if section.exit_code != 0 and not _is_daemons_error(section.text):  # that is a gap, and no state of the node
+        return ""
     return one_line(section.text.strip(), limit=_MAX_ERROR_LENGTH)

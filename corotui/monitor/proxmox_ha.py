@@ -9,9 +9,10 @@ from itertools import islice
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import one_line, parse_int
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.pmxcfs import as_object, load_json
 
@@ -26,6 +27,8 @@ section now date +%s
 section manager pve_limit 2 sh -c '[ ! -e "$0" ] || cat "$0"' /etc/pve/ha/manager_status
 """,
     name="proxmox-ha",
+    topic=Topic.PROXMOX,
+    checks_basics=False,
     limit=_LIMIT,
     section_limit=_LIMIT,
     reuse_shell=True,
@@ -76,7 +79,7 @@ def parse_ha(sections: Mapping[str, OutputSection], now: float) -> HaStatus:
         state = _word(fields.get("state"))
         is_running = state == "started" and bool(fields.get("running"))
         guests.append(HaGuest(_word(name), _word(fields.get("node")), state, is_running, _word(fields.get("uid"))))
-    node_time = parse_int(text_of(sections, "now").strip())
+    node_time = parse_int(text_seen(sections, "now").strip())
     written = document.get("timestamp")
     is_recent = node_time is not None and isinstance(written, int) and node_time - written <= MASTER_IDLE_AFTER
     guests.sort(key=lambda guest: guest.name)

@@ -10,13 +10,14 @@ from functools import partial
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines, joined
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT
 from corotui.monitor import tools
 from corotui.monitor.qnetd_handshake import HANDSHAKE_FUNCTIONS, uses_other_authority
 from corotui.patterns import regex
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_seen
 from corotui.stack.facts import daemons
 from corotui.stack.messages import last_line
 
@@ -201,12 +202,12 @@ device_setting() { printf '%s\n' "$device_map" | sed -n "s/^quorum\.device\.net\
 device_unit() {
     [ -d /run/systemd/system ] || return 127
     command -v corosync-qdevice >/dev/null 2>&1 || { echo LoadState=not-found && return; }
-    limit 5 systemctl show corosync-qdevice.service -p LoadState -p ActiveState -p UnitFileState
+    answer_of 5 systemctl show corosync-qdevice.service -p LoadState -p ActiveState -p UnitFileState
 }
-device_certificate() { limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
+device_certificate() { accepting any limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
 device_log() {
     [ -d /run/systemd/system ] || return 127
-    [ "$journal_state" != hung ] || return 125
+    [ "$journal_state" != failed ] || return 125
     limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 80
 }
 # Every distribution that ships corosync has bash, which can open a TCP connection. Without bash the test is skipped.
@@ -217,20 +218,23 @@ device_reach() {
     return 1
 }
 # After a failed connection attempt, the state is "Connect failed" instead.
-device_is_connecting() { limit 5 corosync-qdevice-tool -s 2>/dev/null | grep -q '^State:.*Connecting'; }
+device_is_connecting() {
+    accepting "any 127" limit 5 corosync-qdevice-tool -s | grep -q '^State:.*Connecting'
+}
 device_map=$(ask corosync-cmapctl quorum.device.)
+case $device_map in *quorum.device.* | *CS_ERR*) ;; *) device_map= ;; esac
 section device-unit device_unit
 if [ -n "$device_map" ] || [ -e /etc/corosync/qdevice/net/nssdb ]; then
     section device-keys printf %s "$device_map"
     section device-clock date +%s
-    if [ "$(id -u)" = 0 ]; then
-        section device-tool limit 5 corosync-qdevice-tool -s -v
+    if [ -O / ]; then
+        section device-tool accepting "any 127" limit 5 corosync-qdevice-tool -s -v
         section device-certificate device_certificate "Cluster Cert"
         section device-ca device_certificate "QNet CA"
     fi
     host=$(device_setting host) port=$(device_setting port)
     [ -z "$host" ] || section device-reach device_reach "$host" "${port:-5403}"
-    if [ -n "$host" ] && [ "$(id -u)" = 0 ] && device_is_connecting; then
+    if [ -n "$host" ] && [ -O / ] && device_is_connecting; then
         section device-ca-data device_ca_data
         section device-handshake device_handshake "$host" "${port:-5403}"
     fi
@@ -239,7 +243,8 @@ fi
 """
 )
 
-SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice")
+QDEVICE_TOPICS = {f"device-{name}": Topic.QDEVICE for name in ("unit", "tool", "certificate", "ca", "clock")}
+SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice", topic=Topic.QDEVICE)
 """A read-only script that queries a node's quorum device. If none is configured, it checks only the package."""
 
 
@@ -250,7 +255,7 @@ _TIME = "%a %b %d %H:%M:%S %Y"  # certutil prints GMT
 
 def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceReport:
     """Parse the output of QDEVICE_SECTIONS."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
     keys = tools.parse_map(text("device-keys"))
     unit = daemons.service(text("device-unit"))
     reach = sections.get("device-reach", MISSING_SECTION)

@@ -8,11 +8,12 @@ from dataclasses import field, replace
 from functools import partial
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.text import one_line, parse_int
 from corotui.monitor.qdevice import Certificate, parse_certificate
 from corotui.patterns import regex
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import daemons
 from corotui.stack.facts.gather import gather_facts
@@ -29,28 +30,31 @@ _LISTENER = regex(r'LISTEN\s+\d+\s+\d+\s+(\S{1,64}):(\d{1,5})\s+\S+\s*(?:users:\
 
 SCRIPT = FramedScript(
     rf"""
-user=$(limit 3 systemctl show corosync-qnetd.service -p User | sed 's/^User=//')
+user=$(answer_of 3 systemctl show corosync-qnetd.service -p User | sed 's/^User=//')
 journal() {{
     limit 5 journalctl -q --no-pager -o short-iso -n {_MAX_JOURNAL_LINES} -u corosync-qnetd.service
 }}
 # Root can read a database that the daemon's user cannot.
 certificate() {{
+    local tool_name
     set -- certutil -L -d {DATABASE} -n "QNetd Cert"
     if [ -n "$user" ] && command -v setpriv >/dev/null; then
         set -- setpriv --reuid="$user" --regid="$(id -g -- "$user")" --init-groups "$@"
     fi
-    limit 5 "$@" 2>&1 | head -n 12
+    tool_name=certutil
+    accepting any limit 5 "$@" 2>&1 | head -n 12
 }}
-section unit limit 3 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p SubState -p Result
+section unit answer_of 3 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p SubState -p Result
 section clock date +%s
-section sockets limit 3 ss -ltnp
-if [ "$(id -u)" = 0 ]; then
+section sockets answer_of 3 ss -ltnp
+if [ -O / ]; then
     section journal journal
     section certificate certificate
-    section clients limit 3 corosync-qnetd-tool -l -v -c "$2"
+    section clients accepting any limit 3 corosync-qnetd-tool -l -v -c "$2"
 fi
 """,
     name="qnetd-state",
+    topic=Topic.QDEVICE,
 )
 """A read-only script for the qnetd host. Its argument is the cluster name. Other clusters' clients are not listed."""
 
@@ -113,7 +117,7 @@ async def query_qnetd(shell: Shell, cluster_name: str) -> QnetdReport:
 
 def parse_qnetd(host: str, sections: Mapping[str, OutputSection]) -> QnetdReport:
     """Parse the output of SCRIPT. Never raises."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
 
     def has_succeeded(name: str) -> bool:
         section = sections.get(name, MISSING_SECTION)

@@ -58,7 +58,9 @@ _START_TLS = _escaped(_field(_STARTTLS, b"", 4) + _client_hello())
 
 HANDSHAKE_FUNCTIONS = rf"""
 as_hex() {{ head -c 16384 | od -An -v -tx1 | tr -d ' \n'; }}
-device_ca_data() {{ limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n 'QNet CA' -r 2>/dev/null | as_hex; }}
+device_ca_data() {{
+    accepting any limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n 'QNet CA' -r | as_hex
+}}
 # device_handshake HOST PORT. qnetd's reply to the greeting must be read before TLS starts.
 device_handshake() {{
     timeout 4 bash -c 'exec 3<>"/dev/tcp/$1/$2" && printf "$3" >&3 && timeout 2 dd bs=512 count=1 <&3 >/dev/null &&

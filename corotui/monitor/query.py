@@ -9,11 +9,14 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import Topic
 from corotui.errors import CorotuiError, NodeUnreachableError
+from corotui.monitor.change_record import SECTION
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.membership import merge_views
+from corotui.monitor.membership import merge_views, with_peers_quorum
 from corotui.monitor.model import ErrorReason, NodeView, Ring
-from corotui.monitor.node_report import NodeReport, make_view, parse_report
+from corotui.monitor.node_report import OWN_GAPS, NodeReport, make_view, parse_report
 from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell
@@ -36,12 +39,13 @@ corosync_map
 links=
 statistics() {
     found=$(ask corosync-cmapctl -m stats) || return
-    case $found in *stats.knet.*) links=known ;; esac
-    printf '%s\n' "$found" | grep -E \
+    case $found in *stats.srp.*) ;; *) return 0 ;; esac
+    printf '%s\n' "$found" | answer_of 2 grep -E \
         -e '^stats\.knet\.node[0-9]+\.link[0-9]+\.(enabled|connected|latency_(ave|samples)|mtu|down_count|up_count) ' \
         -e '^stats\.knet\.node[0-9]+\.link[0-9]+\.(rx_p[io]ng_packets|tx_ping_(packets|retries)|[rt]x_pmtu_packets) ' \
         -e '^stats\.srp\.(mcast_retx|operational_token_lost|gather_entered|operational_entered) ' \
-        -e '^stats\.schedmiss\.'
+        -e '^stats\.schedmiss\.' || return 1
+    case $found in *stats.knet.*) links=known ;; esac
 }
 if [ "$2" != without-links ]; then
     section stats statistics
@@ -53,10 +57,12 @@ section quorumtool ask corosync-quorumtool -s -i
 section change change_state
 """,
     name="ring",
+    topics={**OWN_GAPS, "version": Topic.VERSION, "stats": Topic.LINKS, SECTION: Topic.CHANGES},
+    checks_basics=False,
     reuse_shell=True,
 )
 
-_MAP_SCRIPT = FramedScript("corosync_map\n", name="map", reuse_shell=True)
+_MAP_SCRIPT = FramedScript("corosync_map\n", name="map", topics=OWN_GAPS, checks_basics=False, reuse_shell=True)
 
 
 async def query_ring(
@@ -86,7 +92,9 @@ async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK, *, with_li
     """
     words = () if with_links else ("without-links",)
     sections = await SCRIPT.run(shell, *words, purpose=purpose)
-    return parse_report(shell.node, sections, time.time())
+    report = parse_report(shell.node, sections, time.time())
+    note_gaps(shell.node, "corosync's tools", report.gaps)
+    return replace(report, gaps=(*report.gaps, *SCRIPT.gaps(shell.node, sections)))
 
 
 async def fetch_map(shell: Shell) -> NodeReport:
@@ -97,7 +105,7 @@ async def fetch_map(shell: Shell) -> NodeReport:
 def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, str]) -> list[NodeView]:
     """Return views with member names. `names` maps node IDs to names for nodes that do not report their own ID."""
     known = known_names(reports, names)
-    return [make_view(item, known) if isinstance(item, NodeReport) else item for item in reports]
+    return with_peers_quorum([make_view(item, known) if isinstance(item, NodeReport) else item for item in reports])
 
 
 def known_names(reports: Iterable[NodeReport | NodeView], names: Mapping[int, str]) -> dict[int, str]:

@@ -26,6 +26,7 @@ from functools import cache
 from typing import Final
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic, has_read
 from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
 from corotui.monitor.node_report import KnetCounters, NodeReport, knet_counters
@@ -78,9 +79,11 @@ async def pushed_reports(
     `first` is the node's current report. `on_pacemaker` is called whenever Pacemaker is working on the node, and
     `on_log` whenever corosync logs a disturbance.
 
-    The generator ends if the node cannot push changes: immediately with 1.4 or if a tool is missing, or later if the
+    The generator ends if the node cannot push changes: immediately with 1.4 or with a broken tool, or later if the
     script exits. Raises the errors of `Shell.session` and `Shell.run`, and NodeUnreachableError if the heartbeats stop.
     """
+    if not has_read(first.gaps, Topic.QUORUM, Topic.SETTINGS):
+        return  # the same tools would follow the changes, and would miss them silently
     with suppress(CommandError):  # the script has ended on the node
         async with shell.session(start_command(), privileged=True) as session:
             await session.write_line(node_part())

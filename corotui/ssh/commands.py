@@ -35,6 +35,7 @@ from corotui.errors import (
     UNRESPONSIVE_ADVICE,
     AuthenticationError,
     CommandError,
+    CommandStoppedError,
     CommandTimeoutError,
     CorotuiError,
     NodeUnreachableError,
@@ -188,10 +189,12 @@ class CommandRun:
         del self.startup_output[: match.end()]
         return user
 
-    @property
-    def public_stdout(self) -> bytes:
-        """The command's stdout for use in an error, or an empty value if the command's output is secret."""
-        return b"" if self.purpose is Purpose.SECRET else bytes(self.out)
+    def with_output(self, error: CommandStoppedError) -> CommandStoppedError:
+        """Add the output so far to an error, unless the output is secret."""
+        if self.purpose is not Purpose.SECRET:
+            error.stdout = bytes(self.out)
+            error.stderr = bytes(self.err)
+        return error
 
     def keep(self, buffer: bytearray, chunk: bytes) -> None:
         """Append output to `out` or `err`, up to the limit."""
@@ -395,9 +398,8 @@ class CommandShell(ABC):
                 raise error from None
             seconds = command.seconds or 0.0
             reporter.error = f"timed out after {seconds:g} s"
-            raise CommandTimeoutError(
-                node=self.node, command=command.text, seconds=seconds, stdout=command.public_stdout
-            ) from None
+            late = CommandTimeoutError(node=self.node, command=command.text, seconds=seconds)
+            raise command.with_output(late) from None
         except CorotuiError as error:
             if not isinstance(error, CommandError):
                 reporter.error = error.what
@@ -472,9 +474,7 @@ class CommandShell(ABC):
                 chunk = reading.result()
                 total += len(chunk) + _LINE_OVERHEAD * chunk.count(b"\n")
                 if total > max_bytes:
-                    raise OutputLimitError(
-                        node=self.node, command=command.text, limit=MAX_OUTPUT, stdout=command.public_stdout
-                    )
+                    raise command.with_output(OutputLimitError(node=self.node, command=command.text, limit=MAX_OUTPUT))
                 yield chunk
                 reading = asyncio.ensure_future(read())
         finally:

@@ -4,13 +4,17 @@ A framed script runs several queries in one round trip. The output of each query
 begin NAME` and `SENTINEL end NAME CODE`. The sentinel is random, so output cannot forge these lines. It is sent through
 stdin as part of the script, because every user on a node can read process arguments, and the environment of their own
 processes.
+
+A query is a `FramedScript`, or a `RemoteScript` that is run with `query`. Its tools report their failures (see
+tool_reports.py). A section with a failure is `Unread`, and the gap is noted for the command's answer.
 """
 
 from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import field, replace
 from functools import cache
 from importlib.resources import files
 from itertools import zip_longest
@@ -19,12 +23,15 @@ from typing import TypeVar
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import bounded_text, one_line
-from corotui.errors import CommandStoppedError, CommandTimeoutError, WorkError
+from corotui.errors import CommandStoppedError, CommandTimeoutError, CorotuiError, WorkError
 from corotui.patterns import regex
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE, CommandResult, Shell
+from corotui.ssh.tool_reports import OPEN_REPORTS, basics_check, parse_failures, without_reports
 
 CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
 """The advice shown when a script on a node does not produce the expected output."""
@@ -36,6 +43,7 @@ Other sections are decoded as UTF-8.
 
 _T = TypeVar("_T")
 _SECTION_LIMIT = 1 << 20
+_BETWEEN_SECTIONS = "script"  # stands for the code outside the sections
 _KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
 _COMMENT = regex(r"^ *#.*\n", re.MULTILINE)
 _FUNCTION = regex(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
@@ -148,6 +156,48 @@ class RemoteScript:
             raise CommandTimeoutError(node=result.node, command=tool, seconds=int(hung[2]), stdout=stdout)
         return result
 
+    async def query(
+        self,
+        shell: Shell,
+        topic: Topic,
+        *args: str,
+        timeout: float | None = None,
+        purpose: Purpose = Purpose.WORK,
+        data: bytes | None = None,
+    ) -> QueryResult:
+        """Like `run`, for a script that only reads. Its failed tools and its timeout are noted as gaps in `topic`."""
+        sentinel = new_sentinel()
+        reporting = replace(self, body=f"{OPEN_REPORTS}{self.body}")
+        head = sentinel_line(sentinel)
+        try:
+            result = await reporting.run(shell, *args, timeout=timeout, purpose=purpose, data=data, head=head)
+        except CommandStoppedError as error:
+            note_gaps(shell.node, self.name, [gap_from(error, shell.node, topic)])
+            raise
+        failures = parse_failures(result.stderr, sentinel, is_secret=result.secret).get("", ())
+        gaps = tuple(QueryGap(shell.node, topic, failure) for failure in failures)
+        note_gaps(shell.node, self.name, gaps)
+        return QueryResult(replace(result, stderr=without_reports(result.stderr, sentinel)), gaps)
+
+
+@dataclass(frozen=True, slots=True)
+class QueryResult:
+    """The output of a query without sections, and what is missing from it."""
+
+    output: CommandResult
+    gaps: tuple[QueryGap, ...]
+
+
+def gap_from(error: CorotuiError, node: str, topic: Topic) -> QueryGap:
+    """Return the gap that a query leaves if it fails as a whole."""
+    kind = FailureKind.TIMED_OUT if isinstance(error, CommandTimeoutError) else FailureKind.FAILED
+    return QueryGap(node, topic, ToolFailure("", kind))
+
+
+def with_basics_check(script: str) -> str:
+    """Prepend the test of the basic tools, such as grep and sed, that a query and its functions call."""
+    return f"{basics_check(with_functions(script))}{script}"
+
 
 WHILE_RUNNING = RemoteScript(
     'shift\nwhile_running sh -c "$1"\n', limit=64 << 10, name="while-running", reuse_shell=True
@@ -165,15 +215,15 @@ journal_state=
 journal_responds() {
     if [ -z "$journal_state" ]; then
         journal_state=ok
-        limit 5 journalctl -q --no-pager -n 1 >/dev/null || [ $? != 124 ] || journal_state=hung
+        [ ! -d /run/systemd/system ] || answer_of 5 journalctl -q --no-pager -n 1 >/dev/null || journal_state=failed
         [ "$journal_state" = ok ] || journal_between() { :; }
     fi
     [ "$journal_state" = ok ]
 }
 """
-"""A shell function that fails if journalctl hangs, so that a script waits for it only once.
+"""A shell function that fails if journalctl hangs or fails, so that a script waits for it only once.
 
-Call it outside of pipelines. After a timeout, `daemon_log` and `resource_log` skip the journal.
+Call it outside of pipelines. After a failure, `daemon_log` and `resource_log` skip the journal.
 """
 
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
@@ -198,6 +248,21 @@ class OutputSection:
     """The tools in this section that timed out."""
     limit: int | None = None
     """The size in bytes at which the output was truncated, or None if it was not truncated."""
+    failures: tuple[ToolFailure, ...] = ()
+    """The tools in this section that have reported a failure."""
+
+    @property
+    def problems(self) -> tuple[ToolFailure, ...]:
+        """Why the output is not the whole answer. Empty if it is."""
+        if self.failures:
+            return self.failures
+        if self.timed_out:
+            # At the timeout of the whole script, the section's label stands in place of a tool.
+            tools = [tool for tool in self.hung_tools if not tool.startswith("`")] or [""]
+            return tuple(ToolFailure(tool, FailureKind.TIMED_OUT) for tool in dict.fromkeys(tools))
+        if self.exit_code is None or self.limit is not None or self.exit_code in _KILLED:
+            return (ToolFailure("", FailureKind.CUT_OFF),)
+        return ()
 
     @property
     def timed_out(self) -> bool:
@@ -212,15 +277,39 @@ class OutputSection:
     @property
     def is_complete(self) -> bool:
         """True if the section's output is complete."""
-        return self.exit_code is not None and not self.timed_out and self.limit is None
+        return not self.problems
 
 
 MISSING_SECTION = OutputSection("", None)
 """The placeholder for a section that is not in the output."""
 
 
-def text_of(sections: Mapping[str, OutputSection], name: str) -> str:
-    """Return the text of a section, or "" if the section is missing."""
+def read_text(sections: Mapping[str, OutputSection], name: str) -> str | Unread:
+    """Return the whole output of a section, whatever its exit code. It is "" if the script had no reason to run it."""
+    section = sections.get(name)
+    if section is None:
+        section = next((other for other in sections.values() if other.exit_code is None), OutputSection("", 0))
+        return Unread("the query was cut off") if section.problems else ""
+    if section.problems:
+        return Unread(section.problems[0].full_clause)
+    return section.text
+
+
+def required_text(sections: Mapping[str, OutputSection], name: str, node: str) -> str:
+    """Like `read_text`, for a fact without which no change is safe. Raises WorkError if it was not read."""
+    text = read_text(sections, name)
+    if isinstance(text, Unread):
+        raise WorkError(
+            f"Cannot read the node's state, because {text.reason}.",
+            node=node,
+            changed="",
+            next_step="Log in to the node and repair that program. Then try again.",
+        )
+    return text
+
+
+def text_seen(sections: Mapping[str, OutputSection], name: str) -> str:
+    """Return what has arrived of a section, such as a part of a log. A line that it lacks proves nothing."""
     return sections.get(name, MISSING_SECTION).text
 
 
@@ -229,13 +318,11 @@ def read_section(
 ) -> _T | Absent | Unread:
     """Return the value of a section whose command fails if its subject does not exist.
 
-    Use this instead of `text_of` if the value decides about a change. `parse` returns None for unexpected output.
+    `parse` returns None for unexpected output.
     """
     section = sections.get(name, MISSING_SECTION)
-    if section.timed_out:
-        return Unread("the query timed out")
-    if not section.is_complete or section.exit_code in _KILLED:
-        return Unread("the query was cut off")
+    if section.problems:
+        return Unread(section.problems[0].full_clause)
     if section.exit_code != 0:
         return Absent()
     value = parse(section.text)
@@ -256,6 +343,12 @@ class FramedScript:
     """
     name: str
     """The label that identifies the script in a process list."""
+    topic: Topic = Topic.SYSTEM
+    """What is not checked if a section fails."""
+    topics: Mapping[str, Topic | None] = field(default_factory=dict, hash=False)
+    """The sections with another topic. With None, the parser finds and notes the gaps itself."""
+    checks_basics: bool = True
+    """Whether the basic tools are tested first, which takes a process for each. A frequent query avoids such tools."""
     seconds: float = 15.0
     """The timeout in seconds for the entire script. Each tool that the script runs also has its own timeout."""
     limit: int = 2 << 20
@@ -271,8 +364,28 @@ class FramedScript:
 
         When it is sent to a node, a line that sets the random section marker is prepended.
         """
-        begin = "exec 3>&1\nframes=3 silent=\ncorosync_pids=$(daemon_pids corosync)\n"
-        return RemoteScript(f"{begin}{self.body}", self.seconds, self.limit, self.name, self.reuse_shell)
+        body = f"corosync_pids=$(daemon_pids corosync)\n{self.body}"
+        if self.checks_basics:
+            body = with_basics_check(body)
+        begin = f"exec 3>&1\nframes=3 silent=\n{OPEN_REPORTS}"
+        return RemoteScript(f"{begin}{body}", self.seconds, self.limit, self.name, self.reuse_shell)
+
+    def gaps(self, node: str, sections: Mapping[str, OutputSection]) -> tuple[QueryGap, ...]:
+        """Return what the script has not read."""
+        return tuple(dict.fromkeys(self._gaps(node, sections)))
+
+    def _gaps(self, node: str, sections: Mapping[str, OutputSection]) -> Iterator[QueryGap]:
+        for name, section in sections.items():
+            topic = self.topics.get(name, self.topic)
+            if topic is not None:
+                yield from (QueryGap(node, topic, problem) for problem in section.problems)
+        last = next((section for section in sections.values() if section.exit_code is None), None)
+        if last is None:
+            return
+        kind = FailureKind.TIMED_OUT if last.timed_out else FailureKind.CUT_OFF
+        for name, topic in self.topics.items():
+            if name not in sections and topic is not None:
+                yield QueryGap(node, topic, ToolFailure("", kind))
 
     async def run(self, shell: Shell, *args: str, purpose: Purpose = Purpose.WORK) -> Mapping[str, OutputSection]:
         """Run the script on a node and return its output sections by name.
@@ -288,18 +401,26 @@ class FramedScript:
             if begun not in error.stdout:
                 raise
             stdout = error.stdout
+            stderr = error.stderr
             is_late = isinstance(error, CommandTimeoutError)
             is_cut = not is_late
         else:
             if begun not in result.stdout:
-                raise script_failed(result, "the node's sh did not run the script")
+                printed = replace(result, stderr=without_reports(result.stderr, sentinel))
+                raise script_failed(printed, "the node's sh did not run the script")
             if result.exit_code is None or result.exit_code in _KILLED:  # between two sections, nothing else shows that
                 what = f"The query `{self.name}` was killed by a signal."
                 raise WorkError(what, node=shell.node, next_step="Check whether the node is out of memory.")
             stdout = result.stdout
+            stderr = result.stderr
             is_late = False
             is_cut = result.truncated
-        return split_sections(stdout, sentinel, is_late=is_late, is_cut=is_cut, section_limit=self.section_limit)
+        sections = split_sections(stdout, sentinel, is_late=is_late, is_cut=is_cut, section_limit=self.section_limit)
+        for name, failures in parse_failures(stderr, sentinel, is_secret=purpose is Purpose.SECRET).items():
+            label = name if name in sections else _BETWEEN_SECTIONS
+            sections[label] = replace(sections.get(label, OutputSection("", 0)), failures=failures)
+        note_gaps(shell.node, self.name, self.gaps(shell.node, sections))
+        return sections
 
 
 def new_sentinel() -> str:
@@ -360,6 +481,10 @@ def split_sections(
                 data = data.removesuffix(b"\n")
                 keep(int(marker[3] or 0))
                 name = ""
+    if (is_late or is_cut) and not name and sections:  # the later sections are missing, as if they were not needed
+        name = _BETWEEN_SECTIONS
+        data = b""
+        hung = []
     if is_late and not hung:
         hung = [f"`{name}`"]
     keep(limit=len(data) if is_cut else None)

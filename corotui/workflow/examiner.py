@@ -12,6 +12,7 @@ from corotui.changes.config.baseline import read_baseline
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
+from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.case import Case, advise, assess
 from corotui.diagnosis.doctor.causes.dead_nodes import pacemaker_names
@@ -134,9 +135,11 @@ class Examiner(Operations):
         state = self.state
         began = Diagnosis(time.time(), frozenset() if state.ring is None else symptoms_of(state.ring))
 
+        log = GapLog()
+
         def assessed(found: Examination) -> tuple[Case, Diagnosis]:
             case = self._case(found)
-            return case, replace(began, findings=assess(case), evidence=found.nodes, conf=found.conf)
+            return case, replace(began, findings=assess(case), evidence=found.nodes, conf=found.conf, gaps=log.gaps)
 
         def show_early(found: Examination) -> None:
             _, diagnosis = assessed(found)
@@ -145,7 +148,7 @@ class Examiner(Operations):
                 self._report_preliminary(diagnosis.findings[0].what)
                 on_early()
 
-        found = await examine(
+        examination = examine(
             shells,
             cluster=state.cluster,
             conf=state.conf,
@@ -160,7 +163,8 @@ class Examiner(Operations):
             early=show_early,
             on_gathered=on_early,
         )
-        return assessed(found)
+        with noting_gaps(log):
+            return assessed(await examination)
 
     async def _query_qnetd(self, host: str, cluster_name: str) -> QnetdReport:
         if not self.may_log_in:

@@ -15,6 +15,7 @@ from corotui.cluster.finding import (
     Severity,
     by_severity,
 )
+from corotui.cluster.gaps import Topic
 from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.model import Install
 from corotui.conf.constants import BASE_PORT
@@ -55,7 +56,7 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
     state = replace(state, links=links, chosen_links=chosen, conf_links=conf_links)
     paths = paths_to_probe(state)
     probe = current_probe(state.probe, paths)
-    is_complete = all(node.facts is not None for node in state.nodes)
+    is_complete = all(node.facts is not None and node.facts.has_read(Topic.ADDRESSES) for node in state.nodes)
     # A node without facts seems to have no address, which would make every link unusable.
     unusable = (chosen_link_findings(links, chosen) or old_release_findings(state)) if is_complete else ()
     release = release_for(facts, install)
@@ -109,10 +110,14 @@ def collect_findings(
     release = release_for(facts, install)
     used = ring_addresses(document)
     ip_version = effective_ip_version(document.cmap(release), release)
-    names_and_links = network.findings(facts, used, is_complete=is_complete, ip_version=ip_version) if facts else ()
+    addressed = {name: own for name, own in facts.items() if own.has_read(Topic.ADDRESSES)}
+    is_complete = is_complete and len(addressed) == len(facts)
+    names_and_links = tuple(network.unread_address_findings(facts))
+    if addressed:
+        names_and_links += network.findings(addressed, used, is_complete=is_complete, ip_version=ip_version)
     if release.grammar >= 3:
         listed = list(facts) if conf is None else [node.name for node in conf_nodes(document) if node.name]
-        names_and_links += tuple(own_entry_findings(facts, listed))
+        names_and_links += tuple(own_entry_findings(addressed, listed))
     shared = shared_interface_findings(facts, link_addresses(document, facts))
     ports = ring_ports(summarize(conf, release)) if conf is not None else proposed_ports
     by_step: dict[Step, tuple[Finding, ...]] = {Step.NODES: (), Step.PREREQUISITES: (), Step.SOFTWARE: ()}

@@ -134,7 +134,9 @@ async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteSc
     run = local_processes(environ={"PATH": isolated_path(tmp_path)})
 
     async def with_short_timeout(request: Request) -> Reply:
-        return await run(replace(request, stdin=(request.stdin or b"").replace(b"limit 10 sha", b"limit 1 sha")))
+        return await run(
+            replace(request, stdin=(request.stdin or b"").replace(b"answer_of 10 sha", b"answer_of 1 sha"))
+        )
 
     target = tmp_path / "corosync.conf"
     target.write_text("present")

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.cluster.model import Node
 from corotui.errors import CommandTimeoutError, WorkError
 from corotui.ssh import remote_script
@@ -100,7 +101,9 @@ async def test_timed_out_tool_is_reported_and_other_sections_are_kept(shell: Loc
     ).run(shell)
     assert time.monotonic() - started < 8
     assert sections["before"] == sections["after"] == OutputSection("fine", 0)
-    assert sections["hung"] == OutputSection("", 124, ("sleep",))
+    assert sections["hung"] == OutputSection(
+        "", 124, ("sleep",), failures=(ToolFailure("sleep", FailureKind.TIMED_OUT, 124),)
+    )
     assert (sections["piped"].timed_out, sections["piped"].is_complete) == (True, False)
     (timeout,), truncations = describe_limits(sections)
     assert timeout.startswith("sleep ")
@@ -146,7 +149,9 @@ async def test_time_limit_wrapper_runs_command_if_timeout_program_is_missing(tmp
     for name in ("sh", "grep", "cat"):
         (tmp_path / name).symlink_to(f"/usr/bin/{name}")
     shell = FakeShell(local_processes(environ={"PATH": str(tmp_path)}, inherit=False))
-    assert await script("section one limit 5 sh -c 'echo 1; exit 3'").run(shell) == {"one": OutputSection("1", 3)}
+    assert await script("section one limit 5 sh -c 'echo 1; exit 3'").run(shell) == {
+        "one": OutputSection("1", 3, failures=(ToolFailure("sh", FailureKind.FAILED, 3),))
+    }
 
 
 @given(st.binary(max_size=300), st.booleans(), st.booleans())

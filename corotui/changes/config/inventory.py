@@ -15,7 +15,7 @@ from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORIES, SECRET_DIRECT
 from corotui.errors import WorkError
 from corotui.patterns import regex
 from corotui.ssh import file_scripts
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_seen
 from corotui.ssh.shell import Shell
 
 PACEMAKER_KEY = "/etc/pacemaker/authkey"
@@ -55,7 +55,8 @@ _INVENTORY = FramedScript(
 units() {{
   [ -d /run/systemd/system ] || return 0
   for unit in {" ".join(_UNITS)}; do
-    echo "$unit $(limit 5 systemctl is-enabled $unit)/$(limit 5 systemctl is-active $unit)"
+    boot=$(accepting any limit 5 systemctl is-enabled $unit)
+    echo "$unit $boot/$(accepting "3 4" answer_of 5 systemctl is-active $unit)"
   done
 }}
 programs() {{
@@ -97,12 +98,12 @@ watchdog() {
 }
 disks() {
   for disk in $disks; do
-    if header=$(limit 10 sbd -d "$disk" dump); then
+    if header=$(accepting "any 127" limit 10 sbd -d "$disk" dump); then
       echo "$disk $(echo "$header" | sed -n 's/^UUID *: *//p')"
     fi
   done
 }
-has_unit() { [ "$(limit 5 systemctl show -p LoadState -- "$1")" = LoadState=loaded ]; }
+has_unit() { [ "$(answer_of 5 systemctl show -p LoadState -- "$1")" = LoadState=loaded ]; }
 has_agent() {
   name=${1##*:}
   case $1 in
@@ -185,8 +186,9 @@ async def query_equipment(shell: Shell, watchdog: str, disks: Sequence[str], age
 
 def _require_complete(node: str, sections: Mapping[str, OutputSection], last: str) -> None:
     hung, cut = describe_limits(sections)
-    if hung or cut or not sections.get(last, MISSING_SECTION).is_complete:
-        reason = "; ".join((*hung, *cut)) or "the output is incomplete"
+    failed = dict.fromkeys(failure.full_clause for section in sections.values() for failure in section.failures)
+    if hung or cut or failed or not sections.get(last, MISSING_SECTION).is_complete:
+        reason = "; ".join((*hung, *cut) or failed) or "the output is incomplete"
         raise WorkError(
             f"Could not check the cluster services for a new node ({reason}).",
             node=node,
@@ -196,7 +198,7 @@ def _require_complete(node: str, sections: Mapping[str, OutputSection], last: st
 
 def parse_inventory(sections: Mapping[str, OutputSection]) -> Inventory:
     """Parse the output of the inventory script. Never raises: invalid output is treated as missing."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
     units = _UNIT.findall(text("units"))
     sums = file_scripts.parse_sums(text("files"))
     return Inventory(
@@ -216,12 +218,12 @@ def parse_inventory(sections: Mapping[str, OutputSection]) -> Inventory:
 
 def parse_equipment(sections: Mapping[str, OutputSection]) -> Equipment:
     """Parse the output of the script that checks devices and agents. Never raises."""
-    watchdog = text_of(sections, "watchdog").split()
-    headers = (line.partition(" ") for line in lines_of(text_of(sections, "disks")) if line)
+    watchdog = text_seen(sections, "watchdog").split()
+    headers = (line.partition(" ") for line in lines_of(text_seen(sections, "disks")) if line)
     return Equipment(
         has_watchdog="present" in watchdog,
         watchdog_is_busy="busy" in watchdog,
         watchdog_is_temporary="temporary" in watchdog,
         disks={disk: uuid.strip() for disk, _, uuid in headers},
-        agents=frozenset(text_of(sections, "agents").split()),
+        agents=frozenset(text_seen(sections, "agents").split()),
     )

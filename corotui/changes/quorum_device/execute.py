@@ -24,6 +24,7 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.events import ProgressState, Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.model import Node, Ssh
 from corotui.conf.constants import QNETD_PORT
@@ -40,7 +41,7 @@ from corotui.monitor.qnetd import parse_clients
 from corotui.monitor.query import query_ring
 from corotui.setup.prerequisites.packages import install_packages
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, RemoteScript, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, RemoteScript, required_text
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import daemons
 from corotui.stack.facts.gather import gather_facts
@@ -188,14 +189,17 @@ CA_PATH = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt"
 
 _QUERY_HOST = FramedScript(
     r"""
-section unit limit 5 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p UnitFileState
-section ca limit 5 certutil -L -d /etc/corosync/qnetd/nssdb -n "QNet CA"
-section status limit 5 corosync-qnetd-tool -s
-section clients limit 5 corosync-qnetd-tool -l -c "$2"
+section unit answer_of 5 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p UnitFileState
+section ca accepting "127 255" limit 5 certutil -L -d /etc/corosync/qnetd/nssdb -n "QNet CA"
+# The tool fails if the daemon is not running.
+[ -e /run/corosync-qnetd/corosync-qnetd.sock ] && stopped= || stopped="any 127"
+section status accepting "$stopped" limit 5 corosync-qnetd-tool -s
+section clients accepting "$stopped" limit 5 corosync-qnetd-tool -l -c "$2"
 section signed test -s "/etc/corosync/qnetd/nssdb/cluster-$2.crt"
 section holders head -c 65536 "/etc/corosync/qnetd/nssdb/cluster-$2.corotui-nodes"
 """,
     name="qnetd",
+    topic=Topic.QDEVICE,
 )
 # The daemon runs as coroqnetd and must be able to read the database, even if root created it manually. The group
 # therefore gets read access after `-i -G`, as in Debian's package.
@@ -236,7 +240,7 @@ async def query_host(shell: Shell, cluster_name: str) -> QnetdHost:
     """Return the state of the qnetd host. Changes nothing. Raises the errors of `Shell.run`."""
     facts = await gather_facts(shell)
     sections = await _QUERY_HOST.run(shell, cluster_name)
-    text = partial(text_of, sections)
+    text = partial(required_text, sections, node=shell.node)
     unit = daemons.service(text("unit"))
     status = dict(line.split(":", 1) for line in bounded_lines(text("status"), 20) if ":" in line)
     return QnetdHost(

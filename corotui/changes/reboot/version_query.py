@@ -7,13 +7,14 @@ from collections.abc import Mapping
 from dataclasses import field, replace
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import Topic
 from corotui.cluster.text import lines_of
 from corotui.conf.version import FEATURES, Version, version_or_none
 from corotui.errors import WorkError
 from corotui.patterns import regex
 from corotui.setup.prerequisites.rpm_repositories import disabled_repository
 from corotui.setup.source.build_plan import upstream_version
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import PackageUse
 from corotui.stack.pacemaker.values import version_numbers
@@ -36,7 +37,7 @@ running() {
     [ -n "$2" ] && program_version 5 "$PROC/$2/exe" "$1"
 }
 running_pacemaker() {
-    running pacemakerd --features || limit 5 attrd_updater --query --name '#feature-set'
+    running pacemakerd --features || accepting "any 127" limit 5 attrd_updater --query --name '#feature-set'
 }
 offers() {
     export LC_ALL=C
@@ -44,7 +45,7 @@ offers() {
     apt)
         [ -n "$(limit 5 apt-get indextargets 'Identifier: Packages')" ] || return 1
         held=$(limit 5 dpkg --get-selections pacemaker corosync | awk '$2 == "hold" { printf "%s: ", $1 }')
-        found=$(limit 20 apt-cache policy pacemaker corosync) || return
+        found=$(answer_of 20 apt-cache policy pacemaker corosync) || return
         printf '%s\n' "$found" | awk -v held="$held" '/^[a-z]/ { name = $1 }
             $1 == "Candidate:" && !index(held, name) { sub(/:$/, "", name); print name, $2 }' ;;
     dnf | yum)
@@ -52,7 +53,8 @@ offers() {
         repository=$("disabled_$1")
         source=-C
         [ -z "$repository" ] || source=--enablerepo=$repository
-        found=$(limit 30 "$1" -q "$source" '--setopt=*.skip_if_unavailable=0' check-update pacemaker corosync)
+        found=$(accepting 100 limit 30 "$1" -q "$source" '--setopt=*.skip_if_unavailable=0' \
+            check-update pacemaker corosync)
         case $? in 0 | 100) ;; *) return 1 ;; esac
         printf '%s\n' "$found" | awk '/^(pacemaker|corosync)[.]/ { sub(/[.].*/, "", $1); print $1, $2 }' ;;
     zypper)
@@ -67,6 +69,7 @@ section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"
 """,
     name="stack-versions",
+    topic=Topic.VERSION,
     seconds=55.0,
     reuse_shell=True,
 )
@@ -102,12 +105,12 @@ async def read_stack_versions(shell: Shell, package_tool: str | None) -> StackVe
         sections = await _VERSIONS.run(shell, *arguments)
     except WorkError:
         sections = {}
-    installed = text_of(sections, "installed")
+    installed = text_seen(sections, "installed")
     return StackVersions(
         _numbers(_RELEASE, installed),
         _numbers(_FEATURE_SET, installed),
-        _numbers(_FEATURE_SET, text_of(sections, "running")),
-        _parse_corosync(text_of(sections, "corosync")),
+        _numbers(_FEATURE_SET, text_seen(sections, "running")),
+        _parse_corosync(text_seen(sections, "corosync")),
         {} if package_tool is None else _parse_offers(sections.get("offers", MISSING_SECTION)),
     )
 

@@ -59,6 +59,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
     last: Ring | None = None
     change_count = 0
     suspensions = Suspensions(args.interval)
+    gap_lines: list[str] = []
     needs_directory = "--record" if args.record else ""
     async with open_cluster(args, out, evaluate=False, needs_directory=needs_directory) as workflow:
         with suppress(TimeoutError):
@@ -76,6 +77,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                             print_ring(out, workflow.state.cluster.name, change, now=time.time())
                             out.data()
                         _print_missed(suspensions, change, out)
+                        gap_lines = _print_new_gaps(gap_lines, out)
                         last = change
                         continue
                     out.document({"event": "change", **change.to_json()})
@@ -88,6 +90,15 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                 if logs is not None:
                     logs.cancel()
     return exit_codes.UNREACHABLE if last is None else ring_exit_code(last)
+
+
+def _print_new_gaps(printed: list[str], out: Output) -> list[str]:
+    """A gap is a message and not an event, so it calls no hook. Return the lines about the present gaps."""
+    lines = out.gap_lines()
+    for line in lines:
+        if line not in printed:
+            out.info(line)
+    return lines
 
 
 def _print_missed(suspensions: Suspensions, ring: Ring, out: Output) -> None:

@@ -34,6 +34,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time(), causes=causes)
     out.findings(ring.findings if out.verbose else _in_brief(ring.findings), title="")
+    out.lines(out.gap_lines())
     out.refer_to_manual(ring.findings)
     return ring_exit_code(ring)
 

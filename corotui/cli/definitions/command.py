@@ -14,6 +14,7 @@ from corotui.classes import dataclass
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.parser import Help, Parser
+from corotui.cluster.gap_log import noting_gaps
 
 AddArguments = Callable[[Parser], None]
 Condition = Callable[[argparse.Namespace], bool]
@@ -64,7 +65,12 @@ class Command:
             return int(implementation(args, out))
         import asyncio
 
-        return int(asyncio.run(implementation(args, out)))
+        with noting_gaps(out.gap_log):
+            code = int(asyncio.run(implementation(args, out)))
+        if not out.has_named_gaps:
+            for line in out.gap_lines():
+                out.info(line)
+        return code
 
     def parser(self) -> Parser:
         """Return the parser of the command's arguments."""

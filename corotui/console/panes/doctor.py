@@ -14,6 +14,7 @@ from corotui.cluster.finding import (
     in_brief,
     with_effects_folded,
 )
+from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.subject import Role
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
@@ -52,6 +53,7 @@ def render_doctor(
     urgent = [finding.code for finding in causes if finding.severity is not Severity.INFO]
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     step = _render_step(guidance, context)
+    gaps = state.diagnosis.gaps if state.diagnosis else ()
     head = context.text(guidance.impact, style="strong") if guidance.impact else []
     items = []
     for finding in causes:
@@ -66,6 +68,7 @@ def render_doctor(
         head + (step if guidance.finding is None else []),
         [] if has_problem else context.text("The doctor found no problems."),
         *items,
+        context.note(*describe_gaps(gaps, with_errors=not is_brief)),
         context.note(manual_hint(urgent)) if urgent else [],
     )
 

@@ -11,6 +11,7 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal
 
 from corotui.cluster.finding import Finding
+from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding, KeyScope, do_nothing
@@ -122,6 +123,7 @@ class OverviewPane(ClusterPane):
         problems = sections(
             render_problems(ring, overview, context, most, causes, is_busy=bool(state.busy)), first_service
         )
+        problems += context.note(*describe_gaps(_current_gaps(state, ring))[:most])
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
             problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
@@ -314,6 +316,15 @@ class OverviewPane(ClusterPane):
         if isinstance(subject, str):
             self.row_list.select(GridItem(subject))
         self._toggled ^= {subject}
+
+
+def _current_gaps(state: WorkflowState, ring: Ring) -> list[QueryGap]:
+    """Return what the monitor cannot read, and what the diagnosis of a present problem has not read."""
+    gaps = [gap for view in ring.nodes if view.reachable for gap in view.gaps]
+    diagnosis = state.current_diagnosis
+    if diagnosis is not None and diagnosis.problems:
+        gaps += diagnosis.gaps
+    return gaps
 
 
 def _planned(row: Row) -> StyledLine:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity, by_severity
+from corotui.cluster.gaps import describe_gaps
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import render_findings
@@ -28,7 +29,8 @@ def render_prerequisites(state: WorkflowState, context: RenderContext, *, shows_
             return render_progress(progress, context)
         if progress.error and any(finding.chosen_remedies for finding in findings):
             fix = render_progress(progress, context)
-    return sections(fix, render_checks(state, context), render_findings(findings, context))
+    gaps = context.note(*describe_gaps(gap for facts in state.facts.values() for gap in facts.gaps))
+    return sections(fix, render_checks(state, context), render_findings(findings, context), gaps)
 
 
 class PrerequisitesPane(StepPane):

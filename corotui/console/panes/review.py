@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.cluster.gaps import describe_gaps
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.query import QueryPane
@@ -37,6 +38,7 @@ class ReviewPane(QueryPane):
             render_outcomes(review.outcomes, context),
             *(render_cause(finding, context) for finding in review.findings),
             context.note(describe_acknowledged(review)) if review.acknowledged else [],
+            context.note(*describe_gaps(review.gaps)),
         )
 
     def enter_key(self) -> KeyBinding:

@@ -15,7 +15,7 @@ from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import conf_nodes, parse
 from corotui.diagnosis.doctor.archives import ArchivedNode
 from corotui.monitor.tools import QuorumStatus, parse_links, parse_quorum
-from corotui.ssh.remote_script import text_of
+from corotui.ssh.remote_script import text_seen
 from corotui.stack.logs.conditions import COROSYNC_UNIT, QDEVICE_UNIT, LoggedCondition, follow_lines, is_ended_by
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent, LogLine
@@ -104,7 +104,7 @@ def _is_disproved(condition: LoggedCondition, status: _Status) -> bool:
 
 
 def _status(node: ArchivedNode) -> _Status:
-    quorum = parse_quorum(text_of(node.outputs, "quorumtool")) or QuorumStatus()
+    quorum = parse_quorum(text_seen(node.outputs, "quorumtool")) or QuorumStatus()
     configured = conf_nodes(parse(node.conf or b""))
     events = list(_link_events(node))
     member_count = len(quorum.members)
@@ -137,7 +137,7 @@ def _is_present(node: ArchivedNode) -> bool:
 
 
 def _link_events(node: ArchivedNode) -> Iterator[LogEvent]:
-    links = parse_links(text_of(node.outputs, "cfgtool"))
+    links = parse_links(text_seen(node.outputs, "cfgtool"))
     if links is None:
         return
     for link, peers in links.links.items():

@@ -118,7 +118,13 @@ class DiagnosisContext:
         return any("proxmox" in node.facts.managers for node in self.nodes)
 
     def is_outside_ring(self, name: str) -> bool:
-        """True if the node is not in the quorate partition. Without quorum this is true for every node."""
+        """True if the node is not in the quorate partition. Without quorum this is true for every node.
+
+        If quorum was not read, only a node that sees no majority is known to be outside.
+        """
+        node = self.node(name)
+        if not self.ring.quorate and node is not None and not node.view.is_quorum_known:
+            return 0 < 2 * len(node.view.members) <= len(self.nodes)
         return name not in self.ring.members
 
     def unloaded_changes(self, node: NodeEvidence, conf: bytes) -> tuple[SettingChange, ...] | None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import UNEXPLAINED, Finding
+from corotui.cluster.gaps import Topic
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.diagnosis.doctor.causes import logged_errors, path_hints
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of
@@ -50,7 +51,8 @@ def _rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
     present = [ip for ips in own for ip in ips if ip in addresses_of(node)]
     excluded = []
     may_use_old_key = any(other.loaded.may_differ_since_start("corosync", AUTHKEY_PATH) for other in context.nodes)
-    if key is not None and key.sha256 and other_hashes == {key.sha256} and not may_use_old_key:
+    has_all_keys = all(other.has_read(Topic.AUTHKEY, Topic.FILES) for other in context.nodes)
+    if key is not None and key.sha256 and other_hashes == {key.sha256} and has_all_keys and not may_use_old_key:
         excluded.append("wrong authkey (the hashes match)")
     has_same_conf = any(other.conf == node.conf for other in context.nodes if other is not node)
     if node.conf and node.conf == context.reference_conf and has_same_conf:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import QueryGap, Topic, has_read
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.injected_fault import InjectedFault
 from corotui.diagnosis.doctor.listeners import TcpListener
@@ -145,8 +146,14 @@ class NodeEvidence:
     """The packages, files and settings that are compared between nodes. Empty if they were not read completely."""
     hung: tuple[str, ...] = ()
     """A message for each command that timed out."""
+    gaps: tuple[QueryGap, ...] = ()
+    """What was not read. The fields of those topics have their defaults, which say nothing about the node."""
     left_out: tuple[str, ...] = ()
     """A message for each command whose output was truncated because it exceeded the size limits."""
+
+    def has_read(self, *topics: Topic) -> bool:
+        """True if the evidence of these topics is known, so that a thing that it lacks does not exist."""
+        return has_read((*self.gaps, *self.view.gaps), *topics)
 
     @property
     def has_answered(self) -> bool:
@@ -219,9 +226,15 @@ class NodeEvidence:
         return bool(self.facts.interfaces) or (bool(self.facts.taken_at) and not self.facts.hung)
 
     @property
+    def has_no_conf(self) -> bool:
+        """True if corosync.conf is known to be missing."""
+        return self.has_complete_facts and self.facts.has_read(Topic.CONF) and self.conf is None
+
+    @property
     def has_no_authkey(self) -> bool:
         """True if the authkey is known to be missing. Checking for the authkey requires root access."""
-        return self.has_complete_facts and self.facts.root and self.facts.corosync.authkey is None
+        is_known = self.has_complete_facts and self.facts.root and self.has_read(Topic.AUTHKEY)
+        return is_known and self.facts.corosync.authkey is None
 
     @property
     def conf(self) -> bytes | None:

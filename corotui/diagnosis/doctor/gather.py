@@ -13,9 +13,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, S
 from dataclasses import replace
 
 from corotui.cluster.cib_secrets import remember_secrets
-from corotui.cluster.commands import command
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import FailureKind, QueryGap, Topic
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import excerpt
+from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of
 from corotui.conf.document import conf_nodes
 from corotui.conf.document import parse as parse_conf
@@ -27,7 +29,7 @@ from corotui.diagnosis.doctor.network_state import NETWORK_SECTIONS, parse_netwo
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
-from corotui.monitor.qdevice import QDEVICE_SECTIONS
+from corotui.monitor.qdevice import QDEVICE_SECTIONS, QDEVICE_TOPICS
 from corotui.monitor.qdevice import parse_report as parse_qdevice
 from corotui.monitor.query import fetch_report, named_views, unreachable_view
 from corotui.monitor.stability.model import RECENT
@@ -42,11 +44,13 @@ from corotui.ssh.remote_script import (
     RECENT_LOG,
     FramedScript,
     OutputSection,
+    RemoteScript,
     describe_limits,
-    text_of,
+    gap_from,
+    read_text,
 )
 from corotui.ssh.shell import Shell
-from corotui.stack.facts.gather import gather_facts
+from corotui.stack.facts.gather import facts_script, gather_facts
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.messages import matches_entry
 from corotui.stack.messages.start_reasons import causal_lines
@@ -201,7 +205,7 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         script_task = group.create_task(_run_script(shell))
         facts = await _facts(shell, names)
         links = _links(facts)
-        routes, route_failures = await _routes(shell, links)
+        routes, route_gaps = await _routes(shell, links)
     addresses = [address for link in links for address in link]
     report = report_task.result()
     sections, ring_log = script_task.result()
@@ -211,6 +215,8 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
 
     remember_secrets(section("cib-settings").text)
     hung, left_out = describe_limits(sections)
+    if any(gap.failure.kind is FailureKind.TIMED_OUT for gap in route_gaps):
+        hung += ("`ip route get` did not respond",)
     processes = facts.corosync.processes
     return NodeEvidence(
         shell.node,
@@ -241,7 +247,8 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         has_ipsec="\tdir out " in section("ipsec").text,
         scheduling_policy=next((process.scheduling_policy for process in processes), None),
         qdevice=parse_qdevice(shell.node, sections),
-        hung=tuple(dict.fromkeys((*facts.hung, *hung, *route_failures))),
+        hung=tuple(dict.fromkeys((*facts.hung, *hung))),
+        gaps=(*facts.gaps, *SCRIPT.gaps(shell.node, sections), *route_gaps),
         left_out=(*facts.left_out, *left_out),
     )
 
@@ -250,15 +257,20 @@ async def _run_script(shell: Shell) -> tuple[Mapping[str, OutputSection], NodeLo
     """The ring's log is the last section, so that its reading of the node's clock is close to the response."""
     began = time.time()
     sections = await SCRIPT.run(shell)
-    return sections, parse_ring_log(shell.node, text_of(sections, "ring-log"), RECENT, began, time.time())
+    text = read_text(sections, "ring-log")
+    return sections, None if isinstance(text, Unread) else parse_ring_log(shell.node, text, RECENT, began, time.time())
 
 
 async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
     """Return the node's facts, or empty facts on failure, so that the remaining evidence can still be used."""
     try:
         return await gather_facts(shell, names=names)
-    except CorotuiError:
-        return NodeFacts("", 0.0)
+    except CorotuiError as error:
+        gaps = tuple(
+            gap_from(error, shell.node, topic) for topic in dict.fromkeys(facts_script().topics.values()) if topic
+        )
+        note_gaps(shell.node, "facts", gaps)
+        return NodeFacts("", 0.0, gaps=gaps)
 
 
 def _links(facts: NodeFacts) -> list[list[str]]:
@@ -271,17 +283,16 @@ def _links(facts: NodeFacts) -> list[list[str]]:
     return [*links.values()]
 
 
-async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tuple[str, ...]]:
-    """Look up the node's routes to the link addresses, and return the output and any failure message.
+async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tuple[QueryGap, ...]]:
+    """Look up the node's routes to the link addresses, and return the output and the gap after a failure.
 
     A failure does not affect the remaining evidence.
     """
     try:
-        line = command("sh", "-s", "routes", *map(" ".join, links))
-        done = await shell.run(line, stdin=_ROUTES, privileged=True, timeout=5.0, reuse_shell=True)
-    except CorotuiError:
-        return "", ("`ip route get` did not respond",)
-    return done.text, ()
+        done = await _ROUTES.query(shell, Topic.ROUTES, *map(" ".join, links))
+    except CorotuiError as error:
+        return "", (gap_from(error, shell.node, Topic.ROUTES),)
+    return "" if done.gaps else done.output.text, done.gaps
 
 
 def _names_to_resolve(cluster: Cluster, conf: bytes | None) -> tuple[str, ...]:
@@ -337,7 +348,7 @@ journal() {
 stack_log() {
     [ -d /run/systemd/system ] || return 127
     journal_responds || return 125
-    users="_UID=0 _UID=$(id -u hacluster || echo 0)"
+    users="_UID=0 _UID=$(user_id hacluster)"
     levels='PRIORITY=0 PRIORITY=1 PRIORITY=2 PRIORITY=3 PRIORITY=4' tags=
     for tag in pacemakerd pacemaker-attrd pacemaker-based pacemaker-controld pacemaker-execd pacemaker-fenced sbd \
         dlm_controld pmxcfs pve-ha-crm pve-ha-lrm watchdog-mux corosync-qnetd; do
@@ -356,7 +367,7 @@ directories() {
         [ -n "$path" ] || continue
         if [ ! -d "$path" ]; then echo "missing $path"
         elif [ ! -w "$path" ]; then echo "read-only $path"
-        elif [ "$path" = "$written" ] && limit 3 df -Pk "$path" | grep -q ' 0 *100% '; then echo "full $path"
+        elif [ "$path" = "$written" ] && answer_of 3 df -Pk "$path" | grep -q ' 0 *100% '; then echo "full $path"
         else echo "ok $path"
         fi
     done
@@ -364,7 +375,7 @@ directories() {
 # The test needs root. Other users cannot open the key or the log file, so the test would report a false error.
 test_conf() {
     [ -z "$corosync_pids" ] || return 125
-    [ "$(id -u)" = 0 ] || return 125
+    [ "$(answer_of 3 id -u)" = 0 ] || return 125
     [ -f /etc/corosync/corosync.conf ] || return 125
     case $(program_version 5 corosync -v 2>/dev/null) in
     *"'3."*) how=option ;;
@@ -390,7 +401,7 @@ awaited() {
     earlier=$(limit 5 systemctl list-dependencies --after --plain --full corosync.service | tr -d ' ')
     echo "$queued" | grep ' start  *running' | head -n 20 | while read -r _ name _; do
         echo "$earlier" | grep -qxF -e "$name" || continue
-        began=$(limit 3 env TZ=UTC systemctl show -p InactiveExitTimestamp -- "$name" | sed 's/.*=//')
+        began=$(export TZ=UTC; limit 3 systemctl show -p InactiveExitTimestamp -- "$name" | sed 's/.*=//')
         began=$(date -d "$began" +%s) && echo "$name $(($(date +%s) - began))"
     done
 }
@@ -398,7 +409,7 @@ section test test_conf
 section awaited awaited
 section directories directories
 section drop-ins drop_ins
-section ipsec limit 3 ip xfrm policy
+section ipsec accepting any limit 3 ip xfrm policy
 section cib-settings cib_settings
 section journal journal
 section stack-log stack_log
@@ -413,9 +424,24 @@ section log-refused printf %s "$refused"
     + RING_LOG_FUNCTION
     + f"section ring-log if_journal_responds {READ_RECENT}\n",
     name="evidence",
+    topic=Topic.LOGS,
+    topics={
+        "test": Topic.CONF,
+        "awaited": Topic.SYSTEM,
+        "directories": Topic.DISKS,
+        "drop-ins": Topic.FILES,
+        "loaded": Topic.FILES,
+        "listeners": Topic.PORTS,
+        "queues": Topic.QUEUES,
+        "filters": Topic.QUEUES,
+        **dict.fromkeys(("ipsec", "kernel-network", "injected-fault"), Topic.NETWORK),
+        **QDEVICE_TOPICS,
+        "ring-log": Topic.LOGS,
+    },
 )
-_ROUTES = rb"""shift
-own=$(ip -o addr)
+_ROUTES = RemoteScript(
+    r"""shift
+own=$(answer_of 2 ip -o addr) || exit
 {
     echo neigh
     for link; do
@@ -426,8 +452,12 @@ own=$(ip -o addr)
         for address in $link; do echo "route get $address $from"; done
     done
     echo rule
-} | ip -force -batch - 2>&1
-"""
+} | accepting 1 limit 3 ip -force -batch - 2>&1
+""",
+    timeout=6.0,
+    name="routes",
+    reuse_shell=True,
+)
 """`routes LINK…` prints the neighbor table, the route to each address, and the policy rules.
 
 A successful lookup prints the address, and a failed lookup prints its line number in the batch. The lookup uses the
@@ -482,7 +512,7 @@ def conf_test(section: OutputSection) -> ConfTest | None:
     Exit code 125 means that the test was skipped: corosync is running, the release has no test mode, or the user is not
     root. Exit code 127 means that corosync is not installed.
     """
-    if section.timed_out or section.exit_code in (None, 125, 127):
+    if not section.is_complete or section.exit_code in (None, 125, 127):
         return None
     lines = log_lines(section)
     return ConfTest(section.exit_code, " ".join(causal_lines(lines) if section.exit_code else lines))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
@@ -119,6 +120,7 @@ class Diagnosis:
     """False for a preliminary result, which has no health and no guidance."""
     health: Health | None = None
     guidance: Guidance = NO_GUIDANCE
+    gaps: tuple[QueryGap, ...] = ()
 
     def is_about(self, ring: Ring) -> bool:
         """True if the cluster has the symptoms with which the diagnosis began."""

@@ -8,9 +8,10 @@ from dataclasses import replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import Topic
 from corotui.monitor.failover_marks import TABLE, UNIT
 from corotui.patterns import regex
-from corotui.ssh.remote_script import OutputSection, text_of
+from corotui.ssh.remote_script import OutputSection, text_seen
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.pacemaker.values import parse_seconds
 
@@ -52,7 +53,7 @@ class InjectedFault:
 
 def parse_injected_fault(sections: Mapping[str, OutputSection], facts: NodeFacts) -> InjectedFault | None:
     """Return the fault that a node's timer or firewall shows, or None if there is none."""
-    timer = dict(line.split("=", 1) for line in text_of(sections, "injected-fault").splitlines() if "=" in line)
+    timer = dict(line.split("=", 1) for line in text_seen(sections, "injected-fault").splitlines() if "=" in line)
     lifetime = parse_seconds(timer.get("OnActiveSec"))
     age = parse_seconds(timer.get("Age"))
     left = None if lifetime is None or age is None else max(0.0, lifetime - age)
@@ -72,7 +73,7 @@ def parse_injected_fault(sections: Mapping[str, OutputSection], facts: NodeFacts
 
 
 def _has_all_rules(facts: NodeFacts) -> bool:
-    return not facts.hung and all(firewall.is_whole for firewall in facts.firewalls)
+    return not facts.hung and facts.has_read(Topic.FIREWALL) and all(firewall.is_whole for firewall in facts.firewalls)
 
 
 def _from_table(table: str, left: float | None) -> InjectedFault:

@@ -13,13 +13,13 @@ LISTENERS_SECTION = r"""
 # Of a process's environment, which holds its agent's passwords, only the name of the resource is printed.
 listeners() {
     [ -d /var/lib/pacemaker ] || return 125
-    sockets=$(limit 4 ss -tlnp | head -n 200)
+    sockets=$(answer_of 4 ss -tlnp | head -n 200)
     printf '%s\n' "$sockets"
     for pid in $(printf '%s\n' "$sockets" | sed -n 's/.*,pid=\([0-9]*\),.*/\1/p'); do
         set -- "$@" "/proc/$pid/cgroup" "/proc/$pid/environ"
     done
-    limit 3 grep -sazoHE '^OCF_RESOURCE_INSTANCE=[[:alnum:]_.-]+|\.slice/[^/[:space:]]+\.service' /dev/null "$@" |
-        tr '\0' '\n'
+    accepting "1 2" limit 3 grep -sazoHE '^OCF_RESOURCE_INSTANCE=[[:alnum:]_.-]+|\.slice/[^/[:space:]]+\.service' \
+        /dev/null "$@" | tr '\0' '\n'
 }
 section listeners listeners
 """

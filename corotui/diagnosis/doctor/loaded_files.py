@@ -7,9 +7,10 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.patterns import regex
-from corotui.ssh.remote_script import OutputSection, text_of
+from corotui.ssh.remote_script import OutputSection, read_text
 
 HOSTS_PATH = "/etc/hosts"
 READ_AT_START = {
@@ -78,7 +79,9 @@ class LoadedFiles:
 
 def parse_loaded_files(sections: Mapping[str, OutputSection]) -> LoadedFiles:
     """Parse the output of LOADED_SECTION."""
-    text = text_of(sections, "loaded")
+    text = read_text(sections, "loaded")
+    if isinstance(text, Unread):
+        return LoadedFiles()
     now = _NOW.search(text)
     names: dict[str, str] = {}
     started: dict[str, int] = {}

@@ -11,7 +11,7 @@ from itertools import pairwise
 from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
 from corotui.patterns import regex
-from corotui.ssh.remote_script import OutputSection, text_of
+from corotui.ssh.remote_script import OutputSection, text_seen
 
 NETWORK_SECTIONS = r"""
 # Prints "FILE:VALUE" for the settings that differ from the usual ones, as a host can have thousands of interfaces.
@@ -21,7 +21,7 @@ kernel_network() {
         /sys/class/net/*/flags /sys/class/net/*/brport/state /sys/class/net/*/bonding_slave/mii_status |
         awk '!/(filter|ignore):0$|state:3$|status:up$|flags:0x1[0-3]03$|\/(veth|cali|tap|fw..[0-9])/ && ++n <= 1000'
 }
-queues() { qdiscs=$(limit 3 tc -s qdisc) && printf '%s\n' "$qdiscs"; }
+queues() { qdiscs=$(accepting 127 answer_of 3 tc -s qdisc) && printf '%s\n' "$qdiscs"; }
 filters() {
     case $qdiscs in *"qdisc ingress "* | *"qdisc clsact "* | *"qdisc prio "* | *"qdisc htb "*) ;; *) return 0 ;; esac
     printf '%s\n' "$qdiscs" | awk '$2 ~ /^(ingress|clsact|prio|htb)$/ && $5 !~ /^(veth|lxc|cali|tap)/ && ++n <= 8 {
@@ -112,7 +112,7 @@ class NetworkState:
 
 def parse_network_state(sections: Mapping[str, OutputSection], routes: str) -> NetworkState:
     """Parse the output of NETWORK_SECTIONS. `routes` is the output of `ip` for neighbors, routes and rules."""
-    kernel = text_of(sections, "kernel-network")
+    kernel = text_seen(sections, "kernel-network")
     settings: dict[str, dict[str, str]] = {}
     for match in filter(None, map(_SETTING.fullmatch, bounded_lines(kernel, _MAX_LINES))):
         settings.setdefault(match[2], {})[match[1]] = match[3]
@@ -142,8 +142,8 @@ def parse_network_state(sections: Mapping[str, OutputSection], routes: str) -> N
             for address, bits in _IPV6_ADDRESS.findall(kernel)
             if int(bits, 16) & _DAD_FAILED
         ),
-        shapers={name: _shaper(kind, rest) for kind, name, rest in _SHAPER.findall(text_of(sections, "queues"))},
-        filter_drops=_filter_drops(text_of(sections, "filters")),
+        shapers={name: _shaper(kind, rest) for kind, name, rest in _SHAPER.findall(text_seen(sections, "queues"))},
+        filter_drops=_filter_drops(text_seen(sections, "filters")),
         tracked_connections=int(conntrack.get("count", 0)),
         max_tracked_connections=int(conntrack.get("max", 0)),
     )

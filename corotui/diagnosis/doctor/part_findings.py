@@ -22,7 +22,7 @@ from corotui.diagnosis.doctor.status_picture import NodeQuorum, compare_statuses
 from corotui.monitor.pacemaker.nodes import failures_of, remembered_node
 from corotui.monitor.tools import parse_quorum
 from corotui.patterns import regex
-from corotui.ssh.remote_script import text_of
+from corotui.ssh.remote_script import text_seen
 from corotui.stack.logs.parts import PartKind, TextPart
 from corotui.stack.messages.dictionary import ExplainedMessage
 from corotui.stack.messages.scope import names_stack_unit
@@ -60,7 +60,7 @@ def check_parts(
     """Return what the parts and the statuses in archives show. The `surplus` nodes are reported elsewhere."""
     results = PartResults()
     statuses = [node.status for node in archived if node.status is not None]
-    outputs = [(node, text_of(node.outputs, "quorumtool")) for node in archived]
+    outputs = [(node, text_seen(node.outputs, "quorumtool")) for node in archived]
     quorums = [NodeQuorum(node.name, quorum) for node, text in outputs if (quorum := parse_quorum(text))]
     facts = SavedFacts(parts)
     for part in parts:

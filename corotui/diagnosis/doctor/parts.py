@@ -30,7 +30,7 @@ _CODES = {
     Part.PORT: "port-down",
     Part.INTERFACE: "interface-down no-carrier",
     Part.ADDRESS: "address-gone address-misplaced address-on-port address-twice mac-twice arp-disabled neighbor-static",
-    Part.SUBNET: "masks-differ no-common-network mtu-differs",
+    Part.SUBNET: "addresses-unread masks-differ no-common-network mtu-differs",
     Part.ROUTE: "route-missing route-wrong",
     Part.FILTER: "host-firewall host-firewall-out traffic-control conntrack-full source-address",
     Part.QUEUE: "queue-drops",

@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of, one_line
@@ -25,7 +26,11 @@ from corotui.ssh.remote_script import (
 from corotui.stack.logs.failure_logs import DAEMON_TAGS
 
 SCRIPT = FramedScript(
-    JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor", "survey.sh"), name="survey", seconds=20.0
+    JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor", "survey.sh"),
+    name="survey",
+    topic=Topic.LOGS,
+    topics={"profile": Topic.FILES},
+    seconds=20.0,
 )
 _QUERY = "the query of files and packages"
 _NOT_COMPARED = "so the node was not compared with the other nodes"

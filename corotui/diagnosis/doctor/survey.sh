@@ -20,7 +20,7 @@ set -f
 last_run() {
     local entry last since booted
     [ -d /run/systemd/system ] || return 127
-    case $(limit 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
+    case $(accepting "3 4" answer_of 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
     journal_responds || return 125
     entry=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1)
     last=$(echo "$entry" | sed -n 's/^__REALTIME_TIMESTAMP=//p')
@@ -37,7 +37,7 @@ last_run() {
 # unit_facts: print the state of each unit, the users and programs that it needs, and the files that it reads.
 unit_facts() {
     [ -d /run/systemd/system ] || return 0
-    limit 5 systemctl show -p LoadState -p UnitFileState -p FragmentPath -p DropInPaths -p User -p ExecStart \
+    answer_of 5 systemctl show -p LoadState -p UnitFileState -p FragmentPath -p DropInPaths -p User -p ExecStart \
         -p ExecStartPre -p EnvironmentFiles -p Type -p RemainAfterExit -p Result -- $units | units=$units awk '
         function finish() {
             print "unit " name[number] "\t" (load == "loaded" ? state : load)
@@ -63,8 +63,9 @@ describe_files() {
     local list
     list=$(sort -u | grep -v '^/etc/pve' | grep '^/[[:graph:]]*$' | head -n 400)
     [ -n "$list" ] || return 0
-    limit 5 stat -L -c "mode %n	%A %U:%G" -- $list
-    limit 5 find -L $list -maxdepth 0 -type f -size -2048k -exec sha256sum {} + | awk '{ print "content " $2 "\t" $1 }'
+    accepting 1 limit 5 stat -L -c "mode %n	%A %U:%G" -- $list
+    list=$(accepting 1 limit 5 find -L $list -maxdepth 0 -type f -size -2048k)
+    [ -z "$list" ] || answer_of 5 sha256sum -- $list | awk '{ print "content " $2 "\t" $1 }'
 }
 
 # describe_path PATH: print the first part of a path that does not exist, and whether its file system is read-only or
@@ -78,7 +79,7 @@ DESCRIBE_PATH='
         awk -v path="$1" -v options="$(findmnt -n -o OPTIONS -T "${path:-/}" | tail -n 1)" "$2"'
 VOLUME='$2 ~ /^[1-9]/ { point = $6; if ($4 == 0) state = "full" }
     END { if (options ~ /^ro(,|$)/) state = "read-only"; if (state && point) print "volume " path "\t" state " " point }'
-describe_path() { limit 3 sh -c "$DESCRIBE_PATH" sh "$1" "$VOLUME"; }
+describe_path() { accepting any limit 3 sh -c "$DESCRIBE_PATH" sh "$1" "$VOLUME"; }
 
 # parents PATH...: print the directories above each path. Their modes decide whether a program can reach it.
 parents() {
@@ -88,7 +89,7 @@ parents() {
 
 # settings FILE...: print the variables and unit settings in files. Only those that cannot be secrets have a value.
 settings() {
-    limit 5 grep -sHE '^(export +)?[A-Z][A-Za-z0-9_]*=' /dev/null "$@" | head -n 400 | awk -F : '
+    accepting "1 2" limit 5 grep -sHE '^(export +)?[A-Z][A-Za-z0-9_]*=' /dev/null "$@" | head -n 400 | awk -F : '
         BEGIN { shown = "^(PCMK_|SBD_|COROSYNC_|DLM_|Assert|Binds|Capab|Cond|CPU|Group|IPAddr|Limit|Memory|Nice"
             shown = shown "|Private|Protect|ReadO|Requi|Restrict|Tasks|Timeout|Type|User|Work)" }
         {
@@ -101,9 +102,9 @@ settings() {
 
 packages() {
     if command -v dpkg-query >/dev/null; then
-        limit 10 dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Version}\n' | awk '$1 ~ /^.i/ { print $2, $3 }'
-    else
-        limit 10 rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n'
+        answer_of 10 dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Version}\n' | awk '$1 ~ /^.i/ { print $2, $3 }'
+    elif command -v rpm >/dev/null; then
+        answer_of 10 rpm -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\n'
     fi | programs=$programs awk '
         BEGIN { count = split(ENVIRON["programs"], program, "\n") }
         {
@@ -124,17 +125,19 @@ profile() {
     read=$(printf '%s\n' "$facts" | sed -n 's/^reads file //p'
         for program in $DAEMONS; do ls -d "/etc/default/$program" "/etc/sysconfig/$program"; done)
     set -f
-    for user in $users; do limit 3 id -u -- "$user" >/dev/null || [ $? != 1 ] || echo "user $user	missing"; done
+    for user in $users; do accepting 1 limit 3 id -u -- "$user" >/dev/null || [ $? != 1 ] || echo "user $user	missing"; done
     printf '%s\n' "$facts" | grep '^needs ' | while read -r _ kind name unit; do
-        if [ "$kind" = user ]; then limit 3 id -u -- "$name" >/dev/null; else [ -e "$name" ]; fi
+        if [ "$kind" = user ]; then accepting 1 limit 3 id -u -- "$name" >/dev/null; else [ -e "$name" ]; fi
         [ $? != 1 ] || echo "$kind $name $unit	missing"
     done
     {
         printf '%s\n' $needed $read "$paths" /etc/hosts /etc/dlm/dlm.conf /etc/pacemaker/authkey /var/lib/corosync
         printf '%s\n' $quoted
         parents $quoted
-        limit 3 find /etc/corosync/uidgid.d /etc/corosync/service.d -maxdepth 1 -type f
-        for program in $programs; do limit 3 find "/etc/$program" -maxdepth 3 ! -type d | sort | head -n 100; done
+        accepting 1 limit 3 find /etc/corosync/uidgid.d /etc/corosync/service.d -maxdepth 1 -type f
+        for program in $programs; do
+            accepting 1 limit 3 find "/etc/$program" -maxdepth 3 ! -type d | sort | head -n 100
+        done
     } | describe_files
     for path in $quoted; do
         case $path in /etc/pve | /etc/pve/*) ;; *) describe_path "$path" || [ $? != 124 ] || break ;; esac
@@ -142,7 +145,7 @@ profile() {
     settings $read
     packages
     limit 3 ip route show | head -n 100 | sed -E 's/ (src|metric|proto|scope) \S+//g; s/ +$//; s/.*/route &\tpresent/'
-    limit 3 ip rule show | head -n 50 | sed -E 's/^[0-9]+:\s*//; s/.*/rule &\tpresent/'
+    answer_of 3 ip rule show | head -n 50 | sed -E 's/^[0-9]+:\s*//; s/.*/rule &\tpresent/'
     cd /proc/sys && grep -s '' net/ipv4/ip_nonlocal_bind net/ipv4/ip_unprivileged_port_start net/core/rmem_max \
         net/core/wmem_max net/ipv4/conf/all/rp_filter net/ipv4/conf/all/arp_ignore net/ipv4/conf/all/arp_filter \
         net/ipv6/conf/all/disable_ipv6 kernel/sched_rt_runtime_us kernel/shmmax kernel/osrelease vm/nr_hugepages \

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.commands import is_unit_stop
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import (
@@ -191,7 +191,7 @@ def _for_links(index: EventIndex, trigger: Trigger, events: list[LogEvent]) -> I
         return
     # knet logs every link that goes down, so another link would be in the same log, next to this one.
     for event in failed:
-        silence = index.coverage.silence(event.node, Topic.COROSYNC, event.at, event.at + 1)
+        silence = index.coverage.silence(event.node, LogTopic.COROSYNC, event.at, event.at + 1)
         if silence is not None and event.node_id is not None:
             yield Prevention(PreventionKind.ADD_LINK, trigger.node, evidence=tuple(failed), silences=(silence,))
             return

@@ -6,11 +6,11 @@ age=$1
 most=$2
 shift 2
 tags=$*
-part() { printf '\n%s %s\n' "$mark" "$*"; }
+part() { part=$1; printf '\n%s %s\n' "$mark" "$*"; }
 # `limit` reports a timeout on descriptor 3, in the middle of the current section.
 exec 3>&1
 frames=3
-part clock "$(date '+%s %z')" "$(id -u)"
+part clock "$(date '+%s %z')" "$([ -O / ] && echo 0 || echo 1)"
 part cib-settings
 cib_settings
 
@@ -79,26 +79,28 @@ thin_out() {
 
 read_journal() (
     export TZ=UTC
-    limit 100 journalctl --no-pager -o "$form" --since="-${age}s" $matches 2>/dev/null || echo failed >&4
+    limit 100 journalctl --no-pager -o "$form" --since="-${age}s" $matches || echo failed >&4
 )
 
 read_files=yes has_journal=
-if [ -d /run/systemd/system ] && command -v journalctl >/dev/null; then
+if [ -d /run/systemd/system ]; then
     # The queries below may take minutes in a large journal. This one is slow only if journalctl hangs.
     part journal-check
-    limit 10 journalctl -q --no-pager -n 1 >/dev/null 2>&1
-    if [ $? = 124 ]; then part failed; else has_journal=yes; fi
+    # A user without access to the journal gets an error or nothing, which has its own explanation.
+    if [ -O / ]; then answer_of 10 journalctl -q -n 1; else accepting any limit 10 journalctl -q -n 1; [ $? != 124 ]; fi >/dev/null &&
+        has_journal=yes
+    [ -n "$has_journal" ] || part failed
 fi
 if [ -n "$has_journal" ]; then
     part boots
     # Some versions ignore --utc in this listing.
-    boots=$(export TZ=UTC; limit 60 journalctl --list-boots --no-pager 2>/dev/null)
+    boots=$(export TZ=UTC; accepting any limit 60 journalctl --list-boots --no-pager)
     printf '%s\n' "$boots"
     # Any user can log with any tag, so accept the daemons' tags only from root and from Pacemaker's user.
-    users="_UID=0 _UID=$(id -u hacluster 2>/dev/null || echo 0)"
+    users="_UID=0 _UID=$(user_id hacluster)"
     matches="$(printf 'SYSLOG_IDENTIFIER=%s ' "$@") $users + _TRANSPORT=kernel + SYSLOG_IDENTIFIER=sudo"
     # Resource agents log with the tag AGENT(RESOURCE). Most of their lines have the priority info or debug.
-    agents=$(limit 20 journalctl -F SYSLOG_IDENTIFIER 2>/dev/null |
+    agents=$(accepting any limit 20 journalctl -F SYSLOG_IDENTIFIER |
         sed -n 's/^[A-Za-z0-9_.-]\{1,64\}([A-Za-z0-9_.:@-]\{1,128\})$/SYSLOG_IDENTIFIER=&/p' | head -n 1000)
     [ -z "$agents" ] || matches="$matches + $agents $users $(printf 'PRIORITY=%s ' 0 1 2 3 4 5)"
     form=$(precise_form)
@@ -107,7 +109,8 @@ if [ -n "$has_journal" ]; then
     exec 5>&1
     failure=$({ read_journal | relevant | thin_out journal | tail -n "$most" >&5; } 4>&1)
     [ -z "$failure" ] || part failed
-    if ls /var/log/journal/*/*.journal >/dev/null 2>&1; then
+    for file in /var/log/journal/*/*.journal; do break; done
+    if [ -e "$file" ]; then
         # The files can be older than a journal that was rotated, but not than the installation.
         oldest=$(date -u +%s -d "$(printf '%s\n' "$boots" | grep -o -m 1 '[0-9]\{4\}-[0-9-]* [0-9:]*' | head -n 1)")
         installed=$(date +%s -r /etc/machine-id)
@@ -143,7 +146,7 @@ part nodes
 grep -E '^[[:space:]]*(node[[:space:]]*\{|(name|nodeid|ring0_addr):)' /etc/corosync/corosync.conf 2>/dev/null
 part history
 # Without --verbose, only the latest successful fencing is printed.
-[ -z "$(daemon_pids pacemakerd)" ] || limit 5 stonith_admin --history '*' --verbose --output-as=xml 2>/dev/null
+[ -z "$(daemon_pids pacemakerd)" ] || accepting 64 answer_of 5 stonith_admin --history '*' --verbose --output-as=xml
 
 # The remaining sections are optional. They come last and have short timeouts, so that they cannot cost the logs.
 
@@ -151,14 +154,14 @@ part history
 if [ -z "$read_files" ]; then
     part cib-log
     for file in /var/log/pacemaker/pacemaker.log.1 /var/log/pacemaker/pacemaker.log /var/log/pacemaker.log; do
-        [ ! -f "$file" ] || limit 5 tail -c 50000000 "$file"
+        [ ! -f "$file" ] || accepting 1 limit 5 tail -c 50000000 "$file"
     done 2>/dev/null | grep -a -F -e /cib/configuration -e '<nvpair ' -e '<primitive ' -e '<date_expr' -e '.0)' |
         grep -a -v 'id="status-\|@id=[^/]*, @\|section status' | tail -n 2000
 fi
 
 part packages
 {
-    limit 3 cat /var/log/dpkg.log.1 /var/log/dpkg.log | grep -aE '^.{19} (install|upgrade|remove|purge) ' |
+    accepting 1 limit 3 cat /var/log/dpkg.log.1 /var/log/dpkg.log | grep -aE '^.{19} (install|upgrade|remove|purge) ' |
         tail -n 1000
     [ ! -d /var/lib/rpm ] || [ -z "$(limit 2 find /var/lib/rpm/ -mmin "-$((age / 60 + 1))" -type f)" ] ||
         limit 5 rpm -qa --qf '%{INSTALLTIME} %{NAME} %{VERSION}-%{RELEASE}\n' | sort -n | tail -n 1000
@@ -166,7 +169,7 @@ part packages
 
 # /etc/pve can hang. The other files that are left out are rewritten by the system.
 part changed-files
-limit 3 find /etc /usr/lib/ocf /usr/local/bin /usr/local/sbin /usr/sbin/fence_* -xdev -path /etc/pve -prune \
+accepting 1 limit 3 find /etc /usr/lib/ocf /usr/local/bin /usr/local/sbin /usr/sbin/fence_* -xdev -path /etc/pve -prune \
     -o -cmin "-$((age / 60 + 1))" -printf '%C@ %y %p\n' 2>/dev/null |
     grep -avE ' /etc(/(ld.so.cache|adjtime|mtab|lvm/.*|\..*|.*[-~]|.*\.sw.))?$' | sort -rn | head -n 500
 
@@ -185,7 +188,7 @@ part logins
     [ -z "$has_journal" ] || newest_entries 3000 limit 3 journalctl -q --no-pager -o short-iso --since="-${age}s" \
         _UID=0 _COMM=sshd _COMM=sshd-session |
         grep -F ': Accepted ' | grep -vF " from $(own_client) " | tail -n 200
-    limit 2 last -w -n 100 --time-format iso
+    accepting "any 127" limit 2 last -w -n 100 --time-format iso
 } 2>/dev/null
 
 part end

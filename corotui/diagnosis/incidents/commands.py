@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from math import inf
 
 from corotui.diagnosis.incidents.changes import corotui_change
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import Episode, Signal
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Confidence, SchedulerDecision, Trigger, TriggerKind
@@ -179,7 +179,7 @@ def _without_command(index: EventIndex, stops: list[LogEvent], subject: str, act
             return Trigger(
                 TriggerKind.ADMINISTRATOR, node, first.at, Confidence.LIKELY, subject, action, evidence=evidence
             )
-    topic = Topic.COROSYNC if first.kind is LogKind.COROSYNC_STOPPING else Topic.MANAGER
+    topic = LogTopic.COROSYNC if first.kind is LogKind.COROSYNC_STOPPING else LogTopic.MANAGER
     silence = index.coverage.silence(node, topic, first.at - _ERROR_TO_STOP, first.at)
     if silence is None:
         return Trigger(TriggerKind.UNKNOWN, node, first.at, Confidence.UNKNOWN, subject, evidence=(first,))

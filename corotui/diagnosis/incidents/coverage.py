@@ -21,7 +21,7 @@ _HARMLESS_GAPS = (GapKind.VOLATILE_JOURNAL, GapKind.TRUNCATED, GapKind.YEAR_ASSU
 _Period = tuple[float, float]
 
 
-class Topic(Enum):
+class LogTopic(Enum):
     """The programs whose messages a log includes."""
 
     COROSYNC = auto()
@@ -29,24 +29,24 @@ class Topic(Enum):
     """Pacemaker or Proxmox HA."""
 
 
-_TOPICS = {"corosync": Topic.COROSYNC, **dict.fromkeys(MANAGER_PROGRAMS, Topic.MANAGER)}
+_TOPICS = {"corosync": LogTopic.COROSYNC, **dict.fromkeys(MANAGER_PROGRAMS, LogTopic.MANAGER)}
 
 
 class LogCoverage:
     """The covered periods by node and topic, on the common clock."""
 
     def __init__(self, nodes: Iterable[NodeLogs], events: Sequence[LogEvent], clocks: ClockOffsets) -> None:
-        topics: dict[tuple[str, str], set[Topic]] = defaultdict(set)
+        topics: dict[tuple[str, str], set[LogTopic]] = defaultdict(set)
         for event in events:
             if topic := _TOPICS.get(event.line.program):
                 topics[event.node, event.line.source].add(topic)
-        files: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
-        journals: dict[tuple[str, Topic], list[_Period]] = defaultdict(list)
+        files: dict[tuple[str, LogTopic], list[_Period]] = defaultdict(list)
+        journals: dict[tuple[str, LogTopic], list[_Period]] = defaultdict(list)
         for logs in nodes:
             for name, first, last in _reliable_sources(logs):
                 period = (first - clocks.at(logs.node, first), last - clocks.at(logs.node, last))
                 # A journal that corotui has read itself includes every program. A file may have been filtered.
-                for topic in Topic if name == JOURNAL else topics[logs.node, name]:
+                for topic in LogTopic if name == JOURNAL else topics[logs.node, name]:
                     (journals if name == JOURNAL else files)[logs.node, topic].append(period)
         self._periods = {}
         for key in {*files, *journals}:
@@ -55,29 +55,29 @@ class LogCoverage:
         for key, hole in _holes(events):
             self._periods[key] = _without(self._periods.get(key, []), hole)
 
-    def until(self, node: str, topic: Topic, start: float) -> float:
+    def until(self, node: str, topic: LogTopic, start: float) -> float:
         """Return the end of the covered period that contains `start`, or minus infinity if there is none."""
         for first, last in self._periods.get((node, topic), ()):
             if first <= start <= last:
                 return last
         return -inf
 
-    def silence(self, node: str, topic: Topic, start: float, end: float) -> Silence | None:
+    def silence(self, node: str, topic: LogTopic, start: float, end: float) -> Silence | None:
         """Return the period if the node's log covers all of it. The caller checks that it has no contrary line."""
         return Silence(node, start, end) if self.until(node, topic, start) >= end else None
 
 
-def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, Topic], _Period]]:
+def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, LogTopic], _Period]]:
     """Yield the periods in which journald's rate limit has dropped lines, or may have.
 
     journald reports that only with the unit's next line (journald-rate-limit.c). So once the limit has been reached,
     nothing is known after the last line either.
     """
-    last_lines: dict[tuple[str, Topic], float] = {}
+    last_lines: dict[tuple[str, LogTopic], float] = {}
     limited = set()
     for event in events:
         if event.kind is LogKind.LINES_DROPPED:
-            key = (event.node, Topic.COROSYNC if event.unit == "corosync" else Topic.MANAGER)
+            key = (event.node, LogTopic.COROSYNC if event.unit == "corosync" else LogTopic.MANAGER)
             limited.add(key)
             yield key, (last_lines.get(key, -inf), event.at)
         elif topic := _TOPICS.get(event.line.program):

@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import pairwise
 from math import inf
 
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind
@@ -124,7 +124,7 @@ def _is_ongoing(index: EventIndex, outage: TrackedOutage, proven: float, until: 
     if not outage.is_awaited:
         return True
     others = [node for node in index.nodes if outage.node_failure is None or node != outage.node]
-    ends = [index.coverage.until(node, Topic.MANAGER, proven) for node in others]
+    ends = [index.coverage.until(node, LogTopic.MANAGER, proven) for node in others]
     return index.knows_all_nodes and min(ends, default=-inf) >= until - _ONE_REACTION
 
 

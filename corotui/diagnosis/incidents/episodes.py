@@ -13,7 +13,7 @@ from enum import Enum, auto
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex, Reboot
 from corotui.diagnosis.incidents.resources import is_same_failure, may_explain_fencing
 from corotui.stack.logs.kinds import LogKind
@@ -470,7 +470,7 @@ class _Sweep:
     def _is_last_line_of_start(self, event: LogEvent) -> bool:
         """True for a successful start, and for the beginning of a start whose result no log would show."""
         if event.kind is LogKind.OPERATION_STARTED and event.action == "start":
-            return self._index.coverage.until(event.target, Topic.MANAGER, event.at) < event.at
+            return self._index.coverage.until(event.target, LogTopic.MANAGER, event.at) < event.at
         return event.kind is LogKind.OPERATION_RESULT and bool(event.ok) and event.action in ("start", "promote")
 
     def _rejoin(self, event: LogEvent, nodes: set[str]) -> None:

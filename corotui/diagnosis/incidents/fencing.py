@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Episode, Signal, fence_target
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex, Reboot
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing
@@ -91,7 +91,7 @@ def _unless_abandoned(index: EventIndex, fencing: Fencing) -> Fencing:
     decision = fencing.evidence[-1]
     until = decision.at + _WATCHDOG_PERIOD
     silences = [
-        index.coverage.silence(node, Topic.MANAGER, decision.at, until) for node in (decision.node, fencing.target)
+        index.coverage.silence(node, LogTopic.MANAGER, decision.at, until) for node in (decision.node, fencing.target)
     ]
     later = index.between(decision.at + 1, until, fencing.target)
     if None in silences or not later or index.reboots_between(fencing.at, fencing.at + _LONGEST_BOOT, fencing.target):
@@ -110,7 +110,7 @@ def _with_effect(index: EventIndex, episode: Episode, fencing: Fencing) -> Fenci
     line = _last_sign_of_life(index, episode, fencing, began)
     if line is None:
         return fencing
-    silence = index.coverage.silence(fencing.target, Topic.MANAGER, began, line.at)
+    silence = index.coverage.silence(fencing.target, LogTopic.MANAGER, began, line.at)
     if silence is None:
         return fencing
     evidence = tuple(dict.fromkeys((*fencing.evidence, line)))

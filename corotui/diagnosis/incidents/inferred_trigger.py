@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Signal, left_and_rejoined
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.index import Reboot
@@ -142,7 +142,7 @@ def _may_have_been_fenced_first(loss: Loss, node: str) -> bool:
         return False
     start = loss.noticed - LOOKBACK
     others = [other for other in loss.index.nodes if other != node]
-    return not all(loss.index.coverage.silence(other, Topic.MANAGER, start, loss.noticed) for other in others)
+    return not all(loss.index.coverage.silence(other, LogTopic.MANAGER, start, loss.noticed) for other in others)
 
 
 def _is_fenced_before(loss: Loss, reboot: Reboot) -> bool:

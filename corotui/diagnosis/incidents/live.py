@@ -15,6 +15,8 @@ from corotui.classes import dataclass
 from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import QueryGap, ToolFailure, Topic
 from corotui.cluster.text import one_line
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.change_records import file_events, login_events, package_events
@@ -27,8 +29,16 @@ from corotui.diagnosis.incidents.verification import verify_on_nodes
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, StopRequest, cancel_on_stop, on_nodes
-from corotui.ssh.remote_script import CHECK_SH, new_sentinel, read_script, sentinel_line, with_functions
+from corotui.ssh.remote_script import (
+    CHECK_SH,
+    new_sentinel,
+    read_script,
+    sentinel_line,
+    with_basics_check,
+    with_functions,
+)
 from corotui.ssh.shell import Shell
+from corotui.ssh.tool_reports import OPEN_REPORTS, parse_failures
 from corotui.stack.logs.assemble import assemble, scan_text
 from corotui.stack.logs.dating import LogClock, RawLog
 from corotui.stack.logs.fence_history import missing_from, parse_fence_history
@@ -49,6 +59,9 @@ _SCRIPT = read_script("corotui.diagnosis.incidents", "collect.sh")
 _BOOT = regex(rb"([0-9a-f]{32}) \D*([\d-]{10} [\d:]{8}) \D*([\d-]{10} [\d:]{8})")
 _NUMBERED = regex(rb"^(\d{1,12}):(.*)", re.MULTILINE)
 _NODE_OPTION = regex(r"(name|nodeid|ring0_addr):\s*(\S+)")
+
+_TOPICS = {"history": Topic.FENCING, "packages": Topic.PACKAGES, "changed-files": Topic.FILES, "nodes": Topic.CONF}
+"""The parts of collect.sh that are not logs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,10 +204,10 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
     sentinel = new_sentinel()
     phrases = "\n".join((*_PHRASES, "-- Boot ", "-- Reboot --"))
     variables = f"phrases={command(phrases)}\nown_attributes={command(OWN_ATTRIBUTES)}\n"
-    script = f"{sentinel_line(sentinel)}{variables}{with_functions(_SCRIPT)}"
+    script = f"{sentinel_line(sentinel)}{variables}{OPEN_REPORTS}{with_functions(with_basics_check(_SCRIPT))}"
     line = command("sh", "-s", "logs", str(age), str(MAX_LINES), *PROGRAMS)
 
-    async def run(*, privileged: bool) -> bytes:
+    async def run(*, privileged: bool) -> tuple[bytes, bytes]:
         try:
             result = await shell.run(
                 line,
@@ -208,27 +221,47 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
         except CommandStoppedError as error:
             if sentinel.encode() not in error.stdout:
                 raise
-            return error.stdout
-        return result.stdout
+            return error.stdout, error.stderr
+        return result.stdout, result.stderr
 
     began = time.time()
     try:
-        output = await run(privileged=True)
+        output, reports = await run(privileged=True)
     except AuthenticationError as error:
         if error.stage != "sudo":
             raise
-        output = await run(privileged=False)
+        output, reports = await run(privileged=False)
     ended = time.time()
-    found = await asyncio.to_thread(parse_output, shell.node, output, sentinel, age)
+    failures = parse_failures(reports, sentinel, is_secret=purpose is Purpose.SECRET)
+    note_gaps(shell.node, "logs", _query_gaps(shell.node, failures))
+    found = await asyncio.to_thread(parse_output, shell.node, output, sentinel, age, failures)
     assert found.clock is not None
     return replace(found, ahead=0.0 if began - 1 <= found.clock <= ended else found.clock + 0.5 - began)
 
 
-def parse_output(node: str, output: bytes, sentinel: str, age: int) -> NodeEvents:
-    """Return what the output of collect.sh reports. Raises WorkError if the script did not run."""
+def _query_gaps(node: str, failures: Mapping[str, Sequence[ToolFailure]]) -> Iterator[QueryGap]:
+    for part, found in failures.items():
+        yield from (QueryGap(node, _TOPICS.get(part, Topic.LOGS), failure) for failure in found)
+
+
+def parse_output(
+    node: str, output: bytes, sentinel: str, age: int, failures: Mapping[str, Sequence[ToolFailure]] | None = None
+) -> NodeEvents:
+    """Return what the output of collect.sh reports. Raises WorkError if the script did not run.
+
+    `failures` has the tools that have failed, by the first word of their part's title.
+    """
     sections, hung = _split(output, sentinel)
+    failures = failures or {}
+    for title in list(sections):
+        # A filter that has failed leaves no line, which would show that nothing has happened.
+        if title.partition(" ")[0] in failures.keys() & {JOURNAL, "file"} and not sections[title].strip():
+            del sections[title]
+            sections["failed"] = b""
     header = re.fullmatch(r"clock (\d{1,11}) ([+-][01]\d[0-5]\d) (\d+)", next(iter(sections), ""))
     if header is None:
+        for failure in failures.get("", ()) or failures.get("clock", ()):
+            raise WorkError(f"Cannot read the logs, because {failure.full_clause}.", node=node, changed="")
         raise WorkError("the node's sh did not run the script.", node=node, changed="", next_step=CHECK_SH)
     remember_secrets(_text(sections, "cib-settings"))
     now = float(header[1]) + 1

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from corotui.cluster.gaps import Topic
 from corotui.cluster.text import lines_of
 from corotui.diagnosis.incidents.background import (
     RESOURCE_TRIGGERS,
@@ -49,6 +50,7 @@ shift
 section lines read_lines "$@"
 """,
     name="last-errors",
+    topic=Topic.LOGS,
     seconds=15.0,
 )
 

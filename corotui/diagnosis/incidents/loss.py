@@ -8,7 +8,7 @@ from functools import cached_property
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import Episode, Signal, keeps_quorum, left_and_rejoined
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex, Reboot
@@ -122,7 +122,7 @@ class Loss:
         end = self.noticed + _REACTION
         if reboot := self.reboot(node):
             end = min(end, reboot.at)
-        return self.index.coverage.silence(node, Topic.COROSYNC, min(start, end), end)
+        return self.index.coverage.silence(node, LogTopic.COROSYNC, min(start, end), end)
 
     def reboot(self, node: str) -> Reboot | None:
         return next((reboot for reboot in self.episode.reboots if reboot.node == node), None)

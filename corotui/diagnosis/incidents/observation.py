@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from math import inf
 
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.stack.logs.kinds import LogKind
@@ -39,7 +39,7 @@ def observe_starts(index: EventIndex, start: float) -> tuple[Silence, ...]:
 def _observe_from(index: EventIndex, start: float) -> tuple[Silence, ...]:
     everywhere = -inf
     if index.knows_all_nodes:
-        everywhere = min(index.coverage.until(node, Topic.MANAGER, start) for node in index.nodes)
+        everywhere = min(index.coverage.until(node, LogTopic.MANAGER, start) for node in index.nodes)
     by_dc = _observe_dc(index, start)
     if by_dc is not None and by_dc.end > everywhere:
         return (by_dc,)
@@ -53,7 +53,7 @@ def _observe_dc(index: EventIndex, start: float) -> Silence | None:
     if sign is None:
         return None
     node = sign.node
-    end = index.coverage.until(node, Topic.MANAGER, start)
+    end = index.coverage.until(node, LogTopic.MANAGER, start)
     for kind in _END_OF_DC_KINDS:
         for event in index.following(kind, sign.at + 1e-6, node):
             is_departure = kind is LogKind.NODE_LOST or (event.left and not event.joined)

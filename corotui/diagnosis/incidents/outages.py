@@ -13,7 +13,7 @@ from heapq import merge
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.node_failures import NodeFailure
 from corotui.diagnosis.incidents.resources import ResourceType, is_timeout, reports_promoted
@@ -161,7 +161,7 @@ class _Service:
         """True if the node's log would have shown that the instance ended. Proxmox VE migrates without a stop."""
         if instance.seen.line.program.startswith("pve-"):
             return False
-        covered_until = self.index.coverage.until(failure.node, Topic.MANAGER, instance.seen.at)
+        covered_until = self.index.coverage.until(failure.node, LogTopic.MANAGER, instance.seen.at)
         return covered_until >= (failure.earliest or failure.noticed) - _SAME_TRANSITION
 
     def _expire(self, at: float) -> None:
@@ -283,7 +283,7 @@ class _Service:
     def _started(self, event: LogEvent) -> None:
         outage = self.current
         if outage is not None and outage.attempt is not None:
-            is_logged = self.index.coverage.until(event.node, Topic.MANAGER, outage.attempt.at) >= event.at
+            is_logged = self.index.coverage.until(event.node, LogTopic.MANAGER, outage.attempt.at) >= event.at
             if _is_same_start(outage.attempt, event) or (is_logged and _destination(outage.attempt) == event.target):
                 outage.recovery = event
             self.current = None

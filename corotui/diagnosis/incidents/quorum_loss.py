@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import islice
 from math import inf
 
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.downtime import MIN_ONGOING
 from corotui.diagnosis.incidents.episodes import Episode, Signal
 from corotui.diagnosis.incidents.index import TIME, EventIndex
@@ -48,7 +48,7 @@ def quorum_downtimes(index: EventIndex, episode: Episode, failures: Sequence[Nod
 
 def _without_quorum(index: EventIndex, episode: Episode, loss: LogEvent, failures: Sequence[NodeFailure]) -> Downtime:
     node = loss.node
-    topic = Topic.COROSYNC if loss.line.program == "corosync" else Topic.MANAGER
+    topic = LogTopic.COROSYNC if loss.line.program == "corosync" else LogTopic.MANAGER
     covered_until = index.coverage.until(node, topic, loss.at)
     unknown = Downtime(
         DowntimeKind.QUORUM, loss.at, None, 0.0, None, nodes=(node,), ending=DowntimeEnding.UNKNOWN, evidence=(loss,)
@@ -97,7 +97,7 @@ def _possible_ends(
     position = bisect_right(episode.rejoins, loss.at, key=TIME)
     for rejoin in episode.rejoins[position : position + len(index.nodes)]:
         is_seen_by_peer = rejoin.node != node and node in index.names.joined(rejoin)
-        has_own_log = index.coverage.until(node, Topic.COROSYNC, loss.at) >= rejoin.at
+        has_own_log = index.coverage.until(node, LogTopic.COROSYNC, loss.at) >= rejoin.at
         if is_seen_by_peer and not has_own_log and index.has_quorum(rejoin.node, rejoin.at + 1):
             yield rejoin
 

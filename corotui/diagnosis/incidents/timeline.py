@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace
 
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import CLUSTER_UNITS, Episode
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import EntryRole, TimelineEntry, Trigger, TriggerKind
@@ -86,7 +86,7 @@ def _is_shown(index: EventIndex, episode: Episode, event: LogEvent, kinds: set[L
         case LogKind.OPERATION_RESULT | LogKind.OPERATION_FAILED:
             return index.is_new_failure(event)
         case LogKind.OPERATION_STARTED:
-            is_logged_there = index.coverage.until(event.target, Topic.MANAGER, event.at) > event.at
+            is_logged_there = index.coverage.until(event.target, LogTopic.MANAGER, event.at) > event.at
             is_service = index.resource_types[event.resource] is not ResourceType.NO_SERVICE
             return is_service and event.action in ("start", "promote") and not is_logged_there
         case LogKind.RESOURCE_BANNED:  # the scheduler repeats old bans

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.changes import corotui_change
-from corotui.diagnosis.incidents.coverage import Topic
+from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.episodes import QUIET, SELF_RESET_KINDS, Signal
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.inferred_trigger import infer_trigger, lost_controller
@@ -223,7 +223,7 @@ def _orderly_departure(loss: Loss, node: str, own_events: Sequence[LogEvent]) ->
         return commands.orderly_stop(loss.index, loss.episode, own_events[0])
     first = losses[0]
     # A failure would have been preceded by a lost token, and followed by a line about the missing leave message.
-    silence = loss.index.coverage.silence(first.node, Topic.COROSYNC, first.at - LOOKBACK, first.at + 1)
+    silence = loss.index.coverage.silence(first.node, LogTopic.COROSYNC, first.at - LOOKBACK, first.at + 1)
     notices = loss.index.find((LogKind.NODE_SHUT_DOWN,), first.at - 5, first.at + 1)
     notices = [notice for notice in notices if notice.node_id in first.left][:1]
     if not notices and (silence is None or loss.fencings):

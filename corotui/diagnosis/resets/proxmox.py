@@ -12,9 +12,10 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.diagnosis.resets.values import parse_assignments
 from corotui.monitor.proxmox_ha import MASTER_IDLE_AFTER
-from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
 
@@ -30,14 +31,14 @@ proxmox_ha() {
   echo "Name=$pve_node"
   [ ! -d /run/watchdog-mux.active ] || echo Watchdog=active
   for unit in lrm crm; do
-    limit 5 systemctl show "pve-ha-$unit" -p LoadState -p ActiveState | sed "s/^/$unit/"
+    answer_of 5 systemctl show "pve-ha-$unit" -p LoadState -p ActiveState | sed "s/^/$unit/"
   done
   command -v ha-manager >/dev/null || return 0
   { cat /usr/share/perl5/PVE/CLI/ha_manager.pm || limit 5 ha-manager help; } | grep -oE 'disarm-ha|node-maintenance' |
     sed 's/-/_/; s/$/=yes/'
 }
 if is_proxmox || grep -qs " /etc/pve fuse" "$PROC/mounts"; then
-  pve_node=$(uname -n)
+  read -r pve_node </proc/sys/kernel/hostname
   pve_node=${pve_node%%.*}
   pve_state=$({ pmxcfs_state; pmxcfs_contents; } 2>/dev/null </dev/null)
   section pmxcfs printf %s "$pve_state"
@@ -51,7 +52,7 @@ fi
 """
 """Shell code that prints the output sections for `parse_proxmox`. It writes nothing and cannot hang on /etc/pve."""
 
-_SCRIPT = FramedScript(SECTIONS, name="proxmox", seconds=30.0, limit=4 << 20, reuse_shell=True)
+_SCRIPT = FramedScript(SECTIONS, name="proxmox", topic=Topic.PROXMOX, seconds=30.0, limit=4 << 20, reuse_shell=True)
 _FILES = ("ha-resources", "ha-manager", "ha-node")
 
 
@@ -101,12 +102,12 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
     """Return the state of Proxmox HA, or None if the node does not run Proxmox VE. Never raises."""
     if "proxmox-ha" not in sections:
         return None
-    values = parse_assignments(text_of(sections, "proxmox-ha"))
-    pmxcfs = parse_pmxcfs(text_of(sections, "pmxcfs"))
+    values = parse_assignments(text_seen(sections, "proxmox-ha"))
+    pmxcfs = parse_pmxcfs(text_seen(sections, "pmxcfs"))
     status = _Status(
         values,
-        manager=as_object(load_json(text_of(sections, "ha-manager"))),
-        node=as_object(load_json(text_of(sections, "ha-node"))),
+        manager=as_object(load_json(text_seen(sections, "ha-manager"))),
+        node=as_object(load_json(text_seen(sections, "ha-node"))),
         has_resources="ha-resources" in sections and sections["ha-resources"].exit_code == 0,
         is_read_only=pmxcfs is not None and pmxcfs.state is PmxcfsState.READ_ONLY,
     )
@@ -116,7 +117,7 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
         is_in_maintenance=status.is_in_maintenance,
         can_disarm="disarm_ha" in values,
         can_enter_maintenance="node_maintenance" in values,
-        is_readable=all(name in sections and sections[name].is_complete for name in _FILES),
+        is_readable=all(name in sections and sections[name].is_complete for name in ("proxmox-ha", *_FILES)),
         pmxcfs=pmxcfs,
         name=values.get("Name", ""),
         is_maintenance_requested=bool(as_object(status.entry_in("node_request")).get("maintenance")),

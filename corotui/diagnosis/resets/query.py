@@ -8,12 +8,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
+from corotui.cluster.gaps import Topic
 from corotui.diagnosis.resets import proxmox
 from corotui.diagnosis.resets.dlm import parse_dlm
 from corotui.diagnosis.resets.model import NodeStack, Stack, StackQuery
 from corotui.diagnosis.resets.sbd import parse_sbd
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_of
+from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import daemons
 from corotui.stack.pacemaker.cib_xml import parse_cib
@@ -28,14 +29,30 @@ SECONDS = 60.0
 LIMIT = 32 << 20
 """The most bytes that are read from such a script. The status of 2,000 resources has about 3 MiB."""
 
+TOPICS = {
+    "processes": Topic.PROCESSES,
+    "sbd": Topic.FENCING,
+    "dlm": Topic.FENCING,
+    "cib": Topic.CIB,
+    "pacemaker-name": Topic.PACEMAKER,
+    "pacemaker-status": Topic.PACEMAKER,
+    "proxmox-ha": Topic.PROXMOX,
+}
+"""The topics of SECTIONS."""
+
 SCRIPT = FramedScript(
-    f"section processes processes\n{SECTIONS}", name="stack", seconds=SECONDS, limit=LIMIT, section_limit=LIMIT
+    f"section processes processes\n{SECTIONS}",
+    name="stack",
+    topics=TOPICS,
+    seconds=SECONDS,
+    limit=LIMIT,
+    section_limit=LIMIT,
 )
 
 
 def parse_stack(sections: Mapping[str, OutputSection]) -> NodeStack:
     """Parse the output of SECTIONS. Never raises."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
     sbd = parse_sbd(text("sbd")) if "sbd" in sections else None
     dlm = parse_dlm(text("dlm"))
     copy = parse_cib(text("cib"))

@@ -7,7 +7,7 @@ sbd_settings() {
     echo "File=$1"
     [ ! -f "$1" ] || grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_[A-Z_]+=' "$1" | head -n 200
     if [ -d /run/systemd/system ]; then
-        limit 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec || return
+        answer_of 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec || return
     fi
     [ -z "$(daemon_pids sbd)" ] || echo Running=yes
     # sbd reads the file only when it starts. After an edit, only the kernel knows the timeout that is in effect.
@@ -19,14 +19,14 @@ sbd_settings() {
     fi
     [ -f "$1" ] || return 0
     for disk in $(grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_(DEVICE|OPTS)=' "$1" | grep -oE "/dev/[^;\"' ]+"); do
-        [ ! -b "$disk" ] || ! limit 3 sbd -d "$disk" dump || break
+        [ ! -b "$disk" ] || ! accepting "any 124" limit 3 sbd -d "$disk" dump || break
     done
 }
 
 dlm_state() {
     for lockspace in /sys/kernel/dlm/*; do [ ! -d "$lockspace" ] || echo "Lockspace=${lockspace##*/}"; done
     [ -z "$(daemon_pids dlm_controld)" ] || echo Running=yes
-    [ ! -d /run/systemd/system ] || limit 5 systemctl show dlm -p ActiveState -p UnitFileState || return
+    [ ! -d /run/systemd/system ] || answer_of 5 systemctl show dlm -p ActiveState -p UnitFileState || return
     [ ! -f /etc/dlm/dlm.conf ] || grep -E '^[[:space:]]*protocol[[:space:]]*=' /etc/dlm/dlm.conf
     return 0
 }
@@ -39,9 +39,9 @@ configuration() {
         cat /var/lib/pacemaker/cib/cib.xml
         return
     fi
-    header=$(limit 10 cibadmin -Q --no-children --xpath /cib) || return
+    header=$(answer_of 10 cibadmin -Q --no-children --xpath /cib) || return
     printf '%s>\n' "${header%/>}"
-    limit 10 cibadmin -Q -o configuration && echo '</cib>'
+    answer_of 10 cibadmin -Q -o configuration && echo '</cib>'
 }
 
 if [ -e /etc/sysconfig/sbd ]; then
@@ -56,6 +56,6 @@ if { [ -n "$pacemaker_pids" ] && [ -n "$corosync_pids" ]; } || [ -e /var/lib/pac
     section cib configuration
 fi
 if [ -n "$pacemaker_pids" ]; then
-    section pacemaker-name limit 5 crm_node -n
+    section pacemaker-name answer_of 5 crm_node -n
     section pacemaker-status pacemaker_status
 fi

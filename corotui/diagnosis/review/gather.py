@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import EventSink, ignore_event
+from corotui.cluster.gaps import Topic
 from corotui.cluster.model import Node
 from corotui.cluster.text import lines_of
 from corotui.conf.summary import summarize
@@ -27,7 +28,7 @@ from corotui.monitor.query import query_ring
 from corotui.monitor.stability.assessment import query_stability
 from corotui.monitor.stability.model import WEEK, RingPast
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
+from corotui.ssh.remote_script import FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.pacemaker.cib_xml import CibCopy
@@ -44,17 +45,20 @@ _SCRIPT = FramedScript(
 shift
 disabled_units() {
     for unit in corosync pacemaker; do
-        [ ! -d /run/systemd/system ] || limit 5 systemctl -q is-enabled "$unit" || echo "$unit"
+        [ -d /run/systemd/system ] || continue
+        state=$(accepting "1 4" answer_of 5 systemctl is-enabled "$unit") || [ -z "$state" ] || echo "$unit"
     done
 }
 section disabled disabled_units
 number=0
 for peer; do
-    [ -n "$silent" ] || section "devices-$number" limit 20 stonith_admin --list "$peer"
+    [ -n "$silent" ] || section "devices-$number" answer_of 20 stonith_admin --list "$peer"
     number=$((number + 1))
 done
 """,
     name="fencing",
+    topic=Topic.FENCING,
+    topics={"disabled": Topic.SERVICE},
     seconds=60.0,
 )
 
@@ -137,4 +141,4 @@ def parse_fencing(sections: Mapping[str, OutputSection], peers: Sequence[str]) -
         section = sections.get(f"devices-{number}")
         if section is not None and section.is_complete and section.exit_code == 0:
             devices[peer] = listed_devices(lines_of(section.text))
-    return NodeFencing(devices, tuple(text_of(sections, "disabled").split()), restarted_units(sections))
+    return NodeFencing(devices, tuple(text_seen(sections, "disabled").split()), restarted_units(sections))

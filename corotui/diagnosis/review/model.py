@@ -7,6 +7,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.gaps import QueryGap
 from corotui.diagnosis.resets.consequences import Reset
 from corotui.stack.pacemaker.data_loss import DataImpact
 
@@ -189,6 +190,7 @@ class Review:
     """Sentences about what the review could not see or has assumed."""
     unchecked: tuple[str, ...] = ()
     """The unreachable nodes for which that is not a fault."""
+    gaps: tuple[QueryGap, ...] = ()
 
     @property
     def is_resilient(self) -> bool:

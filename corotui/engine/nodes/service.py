@@ -18,7 +18,14 @@ from corotui.errors import CorotuiError, WorkError
 from corotui.monitor import tools
 from corotui.monitor.commands import HAS_REJOINED, RELOAD
 from corotui.ssh.fanout import attempts
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
+from corotui.ssh.remote_script import (
+    JOURNAL_RESPONDS,
+    RECENT_LOG,
+    WHILE_RUNNING,
+    OutputSection,
+    RemoteScript,
+    text_seen,
+)
 from corotui.ssh.shell import CommandResult, Shell
 from corotui.stack.facts import daemons
 from corotui.stack.logs.failure_logs import daemon_errors
@@ -133,8 +140,8 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], stack: NodeStack) -> 
     has_primary = any(stack.pacemaker_name in resource.promoted for resource in local)
     return PacemakerState(
         running=stack.runs_pacemaker,
-        follows=daemons.pacemaker_follows(text_of(sections, "service")) or "pacemaker-disabled" in sections,
-        can_start=daemons.pacemaker_can_start(text_of(sections, "service")),
+        follows=daemons.pacemaker_follows(text_seen(sections, "service")) or "pacemaker-disabled" in sections,
+        can_start=daemons.pacemaker_can_start(text_seen(sections, "service")),
         resources=tuple(resource.name for resource in local),
         seconds=0.0 if has_primary else max((resource.seconds for resource in local), default=0.0),
         unmanaged=tuple(resource.name for resource in local if not resource.managed),

@@ -10,6 +10,8 @@ from functools import partial
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.text import lines_of, parse_int
 from corotui.conf.constants import CONF_PATH
@@ -20,10 +22,18 @@ from corotui.engine.nodes.node_plan import ABSENT
 from corotui.engine.nodes.service import PACEMAKER_SECTIONS, PacemakerState, parse_pacemaker
 from corotui.errors import WorkError
 from corotui.monitor import tools
+from corotui.monitor.node_report import OWN_GAPS, parse_report
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import FileOwner
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
+from corotui.ssh.remote_script import (
+    MISSING_SECTION,
+    FramedScript,
+    OutputSection,
+    describe_limits,
+    required_text,
+    text_seen,
+)
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import daemons
 from corotui.stack.facts.daemons import Service
@@ -68,7 +78,8 @@ section sums print_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
 section key key_file
 section key-directories key_directories
-section conf limit 5 head -c 1048576 "$conf"
+read_conf() { [ -e "$conf" ] && limit 5 head -c 1048576 "$conf"; }
+section conf read_conf
 section conf-stat stat -L -c '%a %u %g %Y' "$conf"
 section service service_state
 section processes processes
@@ -77,6 +88,8 @@ section quorum quorum
 """
     + PACEMAKER_SECTIONS,
     name="snapshot",
+    topics={**stack_query.TOPICS, **OWN_GAPS, "quorum": None},
+    topic=Topic.FILES,
     seconds=stack_query.SECONDS,
     limit=stack_query.LIMIT,
     section_limit=stack_query.LIMIT,
@@ -148,6 +161,7 @@ async def take_snapshot(shell: Shell, *, key_path: str, directories: tuple[str, 
     sections = await SCRIPT.run(shell, "", CONF_PATH, key_path, *directories)
     seconds = time.monotonic() - began
     _require_complete(shell.node, sections)
+    note_gaps(shell.node, "corosync's settings", parse_report(shell.node, sections, time.time()).gaps)
     snapshot = await asyncio.to_thread(parse_snapshot, shell.node, sections)
     _, excess = bounded_conf(snapshot.conf or b"")
     if excess:
@@ -182,6 +196,9 @@ _REQUIRED_SECTIONS = ("sums", "missing", "key", "conf", "conf-stat", "service", 
 
 def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
     """Raise WorkError if a required section of the snapshot script's output is missing or incomplete."""
+    for name in _REQUIRED_SECTIONS:
+        if sections.get(name, MISSING_SECTION).failures:
+            required_text(sections, name, node)
     missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_complete]
     if missing:
         hung, cut = describe_limits({name: section for name, section in sections.items() if name in _REQUIRED_SECTIONS})
@@ -193,7 +210,7 @@ def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
 
 def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnapshot:
     """Parse the sections of the snapshot script. Never raises: invalid output is treated as missing."""
-    text = partial(text_of, sections)
+    text = partial(text_seen, sections)
     owner, _, mtime = text("conf-stat").rpartition(" ")
     quorum = tools.parse_quorum(text("quorum"))
     running = daemons.processes(text("processes"))

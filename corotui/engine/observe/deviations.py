@@ -65,7 +65,7 @@ def ring_deviations(assumed: Assumptions, ring: Ring, away: Collection[str]) -> 
         has_stopped = view.reachable and not view.running
         if has_stopped or (largest is not None and view.name not in largest.members):
             found.add(Deviation(DeviationKind.NODE_LOST, nodes=(view.name,)))
-    if assumed.keeps_quorum and largest is not None and not largest.quorate:
+    if assumed.keeps_quorum and largest is not None and largest.is_quorum_known and not largest.quorate:
         found.add(Deviation(DeviationKind.QUORUM_LOST))
     return found
 

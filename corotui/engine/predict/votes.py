@@ -120,7 +120,7 @@ def is_quorate_now(inputs: PlanInputs) -> bool:
     last_man_standing, a tie breaker or expected votes that were set manually.
     """
     if inputs.ring is not None:
-        return inputs.ring.quorate
+        return inputs.ring.quorate or inputs.ring.is_quorum_unread
     votes = running_votes(inputs)
     return votes is None or votes.has_quorum
 
@@ -151,6 +151,12 @@ def stop_groups(names: Sequence[str], order: StartOrder) -> list[Sequence[str]]:
     return [names] if names else []
 
 
+def _keeps_majority(ring: Ring, groups: Sequence[Sequence[str]]) -> bool:
+    """True if most nodes stay members while each group is stopped. This stands in for votes that were not read."""
+    members = max((set(view.members) for view in ring.nodes), key=len)
+    return all(2 * len(members.difference(group)) > ring.expected_count for group in groups)
+
+
 def quorum_during_stops(
     ring: Ring,
     groups: Sequence[Sequence[str]],
@@ -163,6 +169,12 @@ def quorum_during_stops(
 
     The nodes in `joining` are started before the first group stops. Each counts as one vote.
     """
+    if ring.is_quorum_unread and groups:
+        if _keeps_majority(ring, groups):
+            return QuorumImpact(QuorumEffect.NOT_COUNTED)
+        if not is_quorate_after:
+            return QuorumImpact(QuorumEffect.LOST)
+        return QuorumImpact(QuorumEffect.INTERRUPTED, None, outage, len(groups))
     if not ring.quorate:
         return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT)
     forecasts = [forecast_stop(ring, group, joining) for group in groups if set(group) & set(ring.members)]

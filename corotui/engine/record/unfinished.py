@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder, boot_id
 from corotui.engine.record.journal import (
@@ -30,10 +31,12 @@ from corotui.monitor.change_record import (
 from corotui.monitor.model import Ring
 from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, text_of
+from corotui.ssh.remote_script import FramedScript, text_seen
 from corotui.ssh.shell import Shell
 
-_SCRIPT = FramedScript(f"section {SECTION} change_state\n", name="change-state", reuse_shell=True)
+_SCRIPT = FramedScript(
+    f"section {SECTION} change_state\n", name="change-state", topic=Topic.CHANGES, checks_basics=False, reuse_shell=True
+)
 
 
 async def read_node_changes(shells: Shells) -> list[KnownChanges]:
@@ -41,7 +44,7 @@ async def read_node_changes(shells: Shells) -> list[KnownChanges]:
 
     async def read(shell: Shell) -> KnownChanges | None:
         sections = await _SCRIPT.run(shell, purpose=Purpose.POLL)
-        return parse_node_changes(shell.node, text_of(sections, SECTION))
+        return parse_node_changes(shell.node, text_seen(sections, SECTION))
 
     return [found for found in (await on_nodes(shells, read)).ok.values() if found is not None]
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.monitor.event_kinds import EventSource
@@ -28,7 +29,7 @@ from corotui.monitor.history.store import (
 from corotui.monitor.journal_lines import parse_journal, seconds_ahead
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.recognize import grep_command
 
@@ -48,6 +49,7 @@ section clock date +%s.%N
 section journal journal "$2"
 """,
     name="gap",
+    topic=Topic.LOGS,
 )
 
 
@@ -58,7 +60,7 @@ async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[Log
         age = min(LONGEST, int(time.time() - since) + 1)
         sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
         journal = sections.get("journal", MISSING_SECTION)
-        ahead = seconds_ahead(text_of(sections, "clock"))
+        ahead = seconds_ahead(text_seen(sections, "clock"))
         return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_complete else None
 
     return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}

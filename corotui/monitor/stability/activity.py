@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Final
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import REDACTED
@@ -21,12 +22,14 @@ from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.monitor.stability.readings import highest_load
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script, text_seen
 from corotui.stack.logs.sudo_commands import without_secrets
 
 LOAD_DELAY: Final = 25.0
 """Seconds after a stall within which a reading has its pressure. A stalled node sends it only afterwards."""
-_SCRIPT = FramedScript(read_script("corotui.monitor.stability", "activity.sh"), name="activity", seconds=40.0)
+_SCRIPT = FramedScript(
+    read_script("corotui.monitor.stability", "activity.sh"), name="activity", topic=Topic.LOGS, seconds=40.0
+)
 _STARTING = "7d4958e842da4a758f6c1cdc7b36dcc5"
 _STARTED = "39f53479d3a045ac8e11786248231fbf"
 _BOOTED = "b07a249cd024414a82dd00cd181378ff"
@@ -73,13 +76,13 @@ async def read_activity(
 
 def parse_activity(node: str, sections: Mapping[str, OutputSection], stall: Period) -> list[Observation]:
     """Return the observations in the script's output, the jobs that began last first. Pure, and never raises."""
-    cron = parse_journal(node, text_of(sections, "cron"), ahead=0.0)
-    jobs = [*_units(node, text_of(sections, "units"), stall), *_cron_jobs(cron, stall)]
+    cron = parse_journal(node, text_seen(sections, "cron"), ahead=0.0)
+    jobs = [*_units(node, text_seen(sections, "units"), stall), *_cron_jobs(cron, stall)]
     jobs.sort(key=lambda job: (job.at > stall.since + 1, -job.at))
     found = [
         *jobs[:_MAX_JOBS],
-        *_gap(parse_journal(node, text_of(sections, "middle"), ahead=0.0), stall),
-        *_sysstat(node, text_of(sections, "sysstat"), stall),
+        *_gap(parse_journal(node, text_seen(sections, "middle"), ahead=0.0), stall),
+        *_sysstat(node, text_seen(sections, "sysstat"), stall),
     ]
     if not sections.get("units", MISSING_SECTION).is_complete:
         found.append(Observation(ObservationKind.UNREAD, node, stall.since))

@@ -44,7 +44,7 @@ sysstat_between() (
     [ "$(date -d "@$2" +%Y%m%d)" != "$day" ] || last=$(date -d "@$2" +%T)
     for file in /var/log/sysstat/sa"$day" /var/log/sa/sa"$day" /var/log/sysstat/sa"${day#??????}" /var/log/sa/sa"${day#??????}"; do
         [ -f "$file" ] || continue
-        limit 4 sadf -T -s "$first" -e "$last" "$file" -- -u -d -p -q ALL ||
+        accepting any limit 4 sadf -T -s "$first" -e "$last" "$file" -- -u -d -p -q ALL ||
             limit 4 sadf -T -s "$first" -e "$last" "$file" -- -u -d -p -q
     done | grep -E '	(%iowait|%steal|%util|runq-sz|%scpu|%sio|%smem)	' | head -n 5000 | grep .
 )

@@ -10,12 +10,13 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.text import lines_of, parse_int
 from corotui.errors import CorotuiError
 from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
 from corotui.monitor.stability.model import RECENT
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import JOURNAL, LogEvent, LogLine
@@ -45,12 +46,13 @@ ring_log() (
     export TZ=UTC
     [ -d /run/systemd/system ] || exit 0
     form=$(precise_form)
-    first=$(limit "$3" journalctl -q --no-pager -o "$form" _PID=1 2>/dev/null | head -n 1)
+    first=$(limit "$3" journalctl -q --no-pager -o "$form" _PID=1 | head -n 1)
+    [ -n "$first" ] || journal_responds
     printf 'first %s\n' "$first"
     {{
-        newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" SYSLOG_IDENTIFIER=corosync \
-            SYSLOG_IDENTIFIER=corotui _UID=0 + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver \
-            2>/dev/null || echo failed
+        accepting 124 newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" \
+            SYSLOG_IDENTIFIER=corosync SYSLOG_IDENTIFIER=corotui _UID=0 \
+            + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver || echo failed
     }} | awk -v most="$2" -v first="${{first%% *}}" -v phrases={command(_PHRASES)} '
         BEGIN {{ count = split(phrases, phrase, "|") }}
         $0 == "failed" {{ failed = 1; exit }}
@@ -69,12 +71,12 @@ ring_log() (
     case $? in
     2)
         printf 'ended '
-        limit 1 journalctl -q --no-pager -o "$form" -b -1 -n 1 2>/dev/null | head -n 1
+        accepting "any 124" limit 1 journalctl -q --no-pager -o "$form" -b -1 -n 1 2>/dev/null | head -n 1
         echo ;;
     0)
         printf 'older '
-        {{ limit 1 journalctl -q --no-pager -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 || echo failed; }} \
-            2>/dev/null | grep -m 1 -e 'new membership' -e '^failed$' || date -r /run/corosync.pid +%s 2>/dev/null
+        {{ accepting 124 limit 1 journalctl -q --no-pager -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 ||
+            echo failed; }} | grep -m 1 -e 'new membership' -e '^failed$' || date -r /run/corosync.pid +%s 2>/dev/null
         echo ;;
     esac
     read -r up _ <"$PROC/uptime"
@@ -83,7 +85,11 @@ ring_log() (
 """
 READ_RECENT = f"ring_log {RECENT:.0f} {' '.join(_RECENT_LIMITS)}"
 """The call of `RING_LOG_FUNCTION` for the last hour. `parse_ring_log` reads its output."""
-_SCRIPT = RemoteScript(f'{RING_LOG_FUNCTION}ring_log "$2" "$3" "$4"\n', name="ring-log", reuse_shell=True)
+_SCRIPT = RemoteScript(
+    with_basics_check(f'{JOURNAL_RESPONDS}{RING_LOG_FUNCTION}ring_log "$2" "$3" "$4"\n'),
+    name="ring-log",
+    reuse_shell=True,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,10 +139,10 @@ async def read_ring_log(shell: Shell, age: float, purpose: Purpose = Purpose.WOR
     began = time.time()
     limits = _RECENT_LIMITS if age <= RECENT else _LIMITS
     try:
-        result = await _SCRIPT.run(shell, f"{age:.0f}", *limits, purpose=purpose, timeout=40)
+        result = await _SCRIPT.query(shell, Topic.LOGS, f"{age:.0f}", *limits, purpose=purpose, timeout=40)
     except CorotuiError:
         return None
-    return parse_ring_log(shell.node, result.text, age, began, time.time())
+    return None if result.gaps else parse_ring_log(shell.node, result.output.text, age, began, time.time())
 
 
 def parse_ring_log(node: str, text: str, age: float, began: float, ended: float) -> NodeLog | None:

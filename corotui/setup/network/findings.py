@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
+from corotui.cluster.gaps import Topic, cause_of
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
 from corotui.setup.network import clouds, names
@@ -29,6 +30,19 @@ def interface_remedy(end: Endpoint) -> Remedy:
         f"restore the carrier of {end.interface} on {end.node}",
         manual=f"The interface is enabled. Check its cable, switch port and underlying interfaces{under}.",
     )
+
+
+def unread_address_findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
+    """`addresses-unread`: this is an error, because a node that starts without its address does not join."""
+    for node, own in facts.items():
+        if cause := cause_of(own.gaps, Topic.ADDRESSES):
+            yield Finding(
+                Severity.ERROR,
+                "addresses-unread",
+                f"The links of {node} cannot be checked, because {cause} there.",
+                node=node,
+                remedies=(Remedy(f"repair ip on {node}", node, manual="Run `ip address` there to see the reason."),),
+            )
 
 
 def findings(

@@ -7,6 +7,7 @@ from ipaddress import ip_address
 from statistics import median_low
 
 from corotui.cluster.finding import NOT_ROOT, Evidence, Finding, Remedy, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_DIR, STATE_DIR
@@ -61,7 +62,7 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
                 ),
             ),
         )
-    if not facts.service_manager:
+    if not facts.service_manager and facts.has_read(Topic.SERVICE):
         yield Finding(
             Severity.WARNING,
             "service-manager-unknown",

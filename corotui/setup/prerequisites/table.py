@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import NOT_ROOT, OUTPUT_TOO_LARGE, RUNNING_CLUSTER, SAMPLE_RUNNING, TOOL_HUNG, Finding
+from corotui.cluster.gaps import Topic
 from corotui.stack.facts.model import NodeFacts
 
 
@@ -33,12 +34,14 @@ def _root(facts: NodeFacts) -> str:
 
 
 def _cluster(facts: NodeFacts) -> str | None:
+    if not facts.has_read(Topic.PROCESSES, Topic.CONF):
+        return None
     is_unread = facts.corosync.running and not facts.corosync.conf
     return None if is_unread else ""
 
 
-def _service(facts: NodeFacts) -> str:
-    return facts.service_manager.value
+def _service(facts: NodeFacts) -> str | None:
+    return facts.service_manager.value if facts.has_read(Topic.SERVICE) else None
 
 
 def _packages(facts: NodeFacts) -> str | None:
@@ -58,7 +61,7 @@ def _clock(facts: NodeFacts) -> str | None:
 
 
 def _ports(facts: NodeFacts) -> str | None:
-    return "" if "ss" in facts.commands and not facts.hung else None
+    return "" if "ss" in facts.commands and not facts.hung and facts.has_read(Topic.PORTS) else None
 
 
 _SYSTEM_CODES = {TOOL_HUNG: "tool hung", OUTPUT_TOO_LARGE: "cut off", "selinux-enforcing": ""}

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.version import Version, version_or_none
 from corotui.error_lines import error_summary
@@ -13,8 +15,9 @@ from corotui.setup.prerequisites.packages import update_apt
 from corotui.setup.source.build_plan import upstream_version
 from corotui.setup.source.package_managers import TRANSACTION_TIMEOUT, rpm_manager
 from corotui.setup.source.trial import check_new_corosync
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
+from corotui.ssh.tool_reports import error_line
 from corotui.stack.facts.model import NodeFacts
 
 TOOLS = ("apt", "dnf", "yum", "zypper")
@@ -24,9 +27,9 @@ TOOLS = ("apt", "dnf", "yum", "zypper")
 # [^nc] also matches a package that is unpacked but not configured.
 # apt-cache is called once for all packages, because every call reads the lists of all repositories.
 QUERY_APT = RemoteScript(
-    r"""
+    with_basics_check(r"""
 format='${db:Status-Abbrev} ${source:Package} ${Package} ${Version}\n'
-found=$(limit 10 dpkg-query -W -f "$format") || [ $? -ne 124 ] || exit 124
+found=$(answer_of 10 dpkg-query -W -f "$format") || [ $? -ne 124 ] || exit 124
 found=$(printf '%s\n' "$found" | sed -n 's/^.[^nc]. *corosync \([^ ]*\) \([^ ]*\)$/installed \1 \2/p')
 [ -n "$found" ] || exit 0
 printf '%s\n' "$found"
@@ -36,9 +39,9 @@ offered=$(printf '%s\n' "$offered" | sed -n 's/^ *\([^ |]*\) *| *\([^ |]*\) *|.*
 printf '%s\n' "$offered"
 now=$(printf '%s\n' "$found" | sed -n 's/^installed corosync //p')
 for version in $(printf '%s\n' "$offered" | sed -n 's/^available corosync //p'); do
-    if dpkg --compare-versions "$version" lt "$now"; then echo "older corosync $version"; fi
+    if accepting 1 limit 10 dpkg --compare-versions "$version" lt "$now"; then echo "older corosync $version"; fi
 done
-""",
+"""),
     timeout=60.0,
     limit=1 << 20,
 )
@@ -132,9 +135,23 @@ async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
             next_step="Upgrade the nodes manually, one at a time, and run `corotui restart NODE` after each.",
         )
     if tool == "apt":
-        await shell.run(update_apt("corosync"), privileged=True, timeout=TRANSACTION_TIMEOUT)
-        return parse_versions((await QUERY_APT.run(shell)).expect().text)
+        update = await shell.run(update_apt("corosync"), privileged=True, timeout=TRANSACTION_TIMEOUT)
+        failure = ToolFailure("apt-get", FailureKind.FAILED, update.exit_code, error_line(update.error_text, "apt-get"))
+        note_gaps(shell.node, "apt-get update", [] if update.ok else [QueryGap(shell.node, Topic.PACKAGES, failure)])
+        return await _query_apt(shell)
     return await _query_rpm(shell, tool, refresh=True)
+
+
+async def _query_apt(shell: Shell) -> PackageVersions:
+    """Return the versions on a node with apt. Raises WorkError if a tool fails, which would look like no upgrade."""
+    result = await QUERY_APT.query(shell, Topic.PACKAGES)
+    if result.gaps:
+        raise WorkError(
+            f"Could not query the packages, because {result.gaps[0].failure.full_clause}.",
+            node=shell.node,
+            next_step="Repair that program on the node, then try again.",
+        )
+    return parse_versions(result.output.expect().text)
 
 
 async def _query_rpm(shell: Shell, tool: str, *, refresh: bool) -> PackageVersions:
@@ -170,7 +187,7 @@ async def query_upgrade_offer(facts: NodeFacts, shell: Shell) -> UpgradeOffer | 
     if tool not in TOOLS:
         return None
     if tool == "apt":
-        versions = parse_versions((await QUERY_APT.run(shell)).text)
+        versions = await _query_apt(shell)
     else:
         versions = await _query_rpm(shell, tool, refresh=False)
     offered = next(iter(versions.installable_versions()), "")

@@ -29,10 +29,11 @@ program_version() {
     local loader loaded tool_name code
     tool_name=$2 code=0
     if find_loader "$2"; then
-        limit "$1" "$loader" "$loaded" "$3" 2>/dev/null || code=$?
+        trying limit "$1" "$loader" "$loaded" "$3" || code=$?
         case $code in 0 | 124) return "$code" ;; esac
     fi
-    limit "$@"
+    command -v "$2" >/dev/null 2>&1 || return 127
+    answer_of "$@"
 }
 
 # can_load PROGRAM: like `find_loader`, but also fail if the loader cannot run this corosync.
@@ -49,7 +50,7 @@ without_syslog() {
 }
 
 # can_hide_syslog: succeed if the node allows `without_syslog`.
-can_hide_syslog() { without_syslog 5 true </dev/null >/dev/null 2>&1; }
+can_hide_syslog() { trying without_syslog 5 true </dev/null >/dev/null; }
 
 # test_config SECONDS FILE HOW COROSYNC...: run `corosync -t` on FILE without writing to the node's logs, print its
 # messages on stdout and return its exit code. HOW is "option" if corosync has `-c` (3.x), or "variable" (2.x).
@@ -74,7 +75,7 @@ test_config() {
                 -e 's/^([[:space:]]*to_syslog[[:space:]]*:[[:space:]]*)(yes|on)[[:space:]]*$/\1no/' \
                 -e 's/^([[:space:]]*to_stderr[[:space:]]*:[[:space:]]*)(no|off)[[:space:]]*$/\1yes/' "$file"
             [ -z "$no_syslog" ] || printf '\nlogging {\n    to_syslog: no\n}\n'
-        } | $runner "$seconds" "$@" 2>&1
+        } | accepting any $runner "$seconds" "$@" 2>&1
     ) || code=$?
     printf '%s\n' "$messages" | file=$file awk '{
         at = index($0, "/dev/stdin")

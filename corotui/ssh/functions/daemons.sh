@@ -4,16 +4,28 @@
 # process only counts if it runs as root from an executable with that name (followed by "(deleted)" after an upgrade).
 # It must not be in a container, or be started only to print the version (-v) or test a file (-t). Without root
 # privileges, the owner, container and executable are not checked.
+#
+# An empty result means that the daemon is stopped, so it must not depend on a tool. The shell searches by itself, and a
+# tool that fails excludes no process.
 daemon_pids() {
-    local process program
-    for process in $(grep -lsx "$1" "$PROC"/[0-9]*/comm); do
-        process=${process%/comm}
+    local process name program words
+    for process in "$PROC"/[0-9]*; do
+        read -r name <"$process/comm" && [ "$name" = "$1" ] || continue
+        words=
+        read -r words <"$process/cmdline" || [ -n "$words" ] || continue
         if [ -O / ]; then
             [ -O "$process" ] && [ "$process/root/." -ef / ] || continue
-            program=$(readlink "$process/exe") && program=${program%" (deleted)"}
-            [ "${program##*/}" = "$1" ] || continue
+            [ -L "$process/exe" ] || continue
+            if ! [ "$process/exe" -ef "/usr/sbin/$1" ]; then
+                program=$(trying limit 2 readlink "$process/exe") || :
+                program=${program%" (deleted)"}
+                [ -z "$program" ] || [ "${program##*/}" = "$1" ] || continue
+            fi
         fi
-        case $(tr '\0' ' ' <"$process/cmdline") in "" | *" -v "* | *" -t "*) ;; *) echo "${process##*/}" ;; esac
+        case $words in
+        *-[tv]*) case $(tr '\0' ' ' <"$process/cmdline") in *" -v "* | *" -t "*) continue ;; esac ;;
+        esac
+        echo "${process##*/}"
     done 2>/dev/null
 }
 
@@ -58,7 +70,7 @@ newest_entries() { newest_first "$@" | tac; }
 # precise_form: print the output format of journalctl that has exact times. systemd 219 (RHEL 7) has no short-unix. Its
 # short-precise has no year and no zone, so run journalctl with TZ=UTC.
 precise_form() {
-    if journalctl -o short-unix --version >/dev/null 2>&1; then echo short-unix; else echo short-precise; fi
+    if trying limit 2 journalctl -o short-unix --version >/dev/null; then echo short-unix; else echo short-precise; fi
 }
 
 # recent_log MS FORM [UNTIL]: print the `corosync_journal` messages from MS to UNTIL milliseconds ago, formatted by
@@ -81,8 +93,8 @@ service_state() {
     if [ -d /run/systemd/system ]; then
         echo Manager=systemd
         for link in /etc/rc3.d/S*corosync /etc/rc.d/rc3.d/S*corosync; do [ ! -e "$link" ] || echo StartLink=yes; done
-        limit 5 systemctl show "$@" -p LoadState -p ActiveState -p SubState -p UnitFileState -p Result -p ExecMainStatus \
-            -p MainPID -p Job -p FreezerState -p InactiveEnterTimestampMonotonic -p ActiveExitTimestampMonotonic
+        answer_of 5 systemctl show "$@" -p LoadState -p ActiveState -p SubState -p UnitFileState -p Result \
+            -p ExecMainStatus -p MainPID -p Job -p FreezerState -p InactiveEnterTimestampMonotonic -p ActiveExitTimestampMonotonic
         return
     fi
     ! command -v service >/dev/null 2>&1 && [ ! -d /etc/init.d ] || echo Manager=sysv
@@ -103,10 +115,12 @@ processes() {
     up=0
     read -r up _ <"$PROC/uptime"
     pacemaker_pids=$(daemon_pids pacemakerd)
+    [ -n "$corosync_pids$pacemaker_pids" ] || return 0
+    now=$(date +%s)
     for pid in $corosync_pids $pacemaker_pids; do
         unit=
         if ! [ "$PROC/$pid/ns/mnt" -ef "$PROC/1/ns/mnt" ]; then
-            unit=$(sed -n 's#^.*:.*/##p' "$PROC/$pid/cgroup" | grep -m 1 .)
+            while [ -z "$unit" ] && read -r line; do unit=${line##*/}; done <"$PROC/$pid/cgroup"
         fi
         read -r name <"$PROC/$pid/comm" && read -r line <"$PROC/$pid/stat" || continue
         set -- ${line##*) } # drop the first two fields; see proc(5)
@@ -114,16 +128,26 @@ processes() {
         read -r waits <"$PROC/$pid/wchan"
         case $state/$waits in S/get_signal | S/*freezer* | D/*refrigerator | D/*poll*) state=F ;; esac
         printf '%s %s %s %s since=%s policy=%s in=%s ' "$name" "$pid" "$state" "$2" \
-            $(($(date +%s) - ${up%%.*} + ${20:-0} / 100)) "${39}" "${unit#corosync.service}"
+            "${now:+$((now - ${up%%.*} + ${20:-0} / 100))}" "${39}" "${unit#corosync.service}"
         tr '\000-\037\177' ' ' <"$PROC/$pid/cmdline"
         echo
     done
 }
 
+# user_id NAME: print a user's ID, or root's if there is no such user. id exits with 1 then, as it does after an error.
+user_id() {
+    local name number
+    while IFS=: read -r name _ number _; do
+        [ "$name" != "$1" ] || { echo "$number"; return; }
+    done </etc/passwd
+    number=$(trying limit 3 id -u -- "$1")
+    echo "${number:-0}"
+}
+
 # cib_settings: print the names and parameters in Pacemaker's stored configurations, for pacemaker/cib_secrets.py. A log
 # can contain an earlier password, and can be read while Pacemaker is stopped. Never log or store the output.
 cib_settings() {
-    limit 5 grep -hsE '<(nvpair|node|primitive|template|group|clone|master|bundle) ' \
+    accepting "1 2" limit 5 grep -hsE '<(nvpair|node|primitive|template|group|clone|master|bundle) ' \
         /var/lib/pacemaker/cib/cib.xml /var/lib/pacemaker/cib/cib-*.raw |
         awk '{ sub(/^ */, ""); sub(/^<nvpair id="[^"]*"/, "<nvpair") } !seen[$0]++' | head -c 1000000
 }

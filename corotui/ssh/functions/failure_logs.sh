@@ -34,7 +34,7 @@ program_log() {
         grep -E '^[A-Za-z][A-Za-z0-9_.-]{2,}$' | grep -vE '^(pacemaker|corosync|crm|attrd|systemd|sudo|runuser|root)' |
         sort -u | head -n 20 | while IFS= read -r tag; do
         [ "$tag" != "$3" ] && grep -qswF -e "$tag" /usr/lib/ocf/resource.d/*/"$3" || continue
-        user=$(id -u "$tag" 2>/dev/null) || user=0
+        user=$(user_id "$tag")
         journal_between 300 "$1" "$2" "SYSLOG_IDENTIFIER=$tag" _SYSTEMD_UNIT=pacemaker.service \
             + "SYSLOG_IDENTIFIER=$tag" "_UID=$user" |
             grep -iE 'error|fatal|panic|fail|could not|cannot|denied|invalid|unrecognized|started streaming' | tail -n 20
@@ -45,11 +45,12 @@ program_log() {
 # exited, so a line without a unit counts if it has the tag of one of the unit's commands, and is from its user or root.
 unit_log() {
     local settings tags user pids
-    settings=$(limit 3 systemctl show -p User -p SyslogIdentifier -p ExecCondition -p ExecStartPre -p ExecStart \
-        -p ExecStartPost -p ExecStop -p ExecStopPost -- "$3" 2>/dev/null)
+    settings=$(answer_of 3 systemctl show -p User -p SyslogIdentifier -p ExecCondition -p ExecStartPre -p ExecStart \
+        -p ExecStartPost -p ExecStop -p ExecStopPost -- "$3")
     tags=$(printf '%s\n' "$settings" | sed -n -e 's/^SyslogIdentifier=//p' -e 's/^Exec[A-Za-z]*={ path=\([^ ]*\) .*/\1/p' |
         sed -n 's,.*/,,; s/^[A-Za-z0-9_.@-]\{1,\}$/SYSLOG_IDENTIFIER=&/p')
-    user=$(id -u -- "$(printf '%s\n' "$settings" | sed -n 's/^User=//p')" 2>/dev/null) || user=0
+    user=$(printf '%s\n' "$settings" | sed -n 's/^User=//p')
+    user=$(user_id "${user:-root}")
     pids=
     [ -z "$tags" ] || pids=$(journal_between 300 "$1" "$2" -o json $tags _UID=0 "_UID=$user" |
         sed -n '/"_SYSTEMD_UNIT" *:/!s/.*"_PID" *: *"\([0-9]*\)".*/_PID=\1/p' | sort -u)
@@ -72,10 +73,11 @@ resource_log() {
     {
         printf '%s\n' "$6" | while IFS= read -r path; do
             case $path in /?*) ;; *) continue ;; esac
-            limit 2 find "$path" -maxdepth 2 -xdev -type f -newermt "@$1" \
+            accepting 1 limit 2 find "$path" -maxdepth 2 -xdev -type f -newermt "@$1" \
                 \( -name '*[._]log' -o -name '*.err' -o -path "$path" -ipath '*log*' \)
         done
-        [ "${#5}" -lt 3 ] || limit 2 find /var/log -maxdepth 3 -type f -newermt "@$1" -ipath "/var/log/*$5*"
+        [ "${#5}" -lt 3 ] ||
+            accepting 1 limit 2 find /var/log -maxdepth 3 -type f -newermt "@$1" -ipath "/var/log/*$5*"
     } | grep -vE 'access|\.(gz|xz|zst|bz2|journal)$' | sort -u | head -n 4 | while IFS= read -r path; do
         file_between "$1" "$2" "$path" | path=$path awk '{ print ENVIRON["path"] ": " substr($0, 1, 600) }'
     done
@@ -90,7 +92,7 @@ file_between() {
     owner=$(stat -L -c %u:%g -- "${3%/*}/") reader= is_final=
     [ "${owner%:*}" = 0 ] || reader="chroot --userspec=$owner /"
     [ "$(stat -c %Y -- "$3")" -gt "$2" ] || is_final=yes
-    limit 3 $reader tail -c 2000000 -- "$3" | tr -d '\000' | awk -v is_final="$is_final" \
+    accepting 1 limit 3 $reader tail -c 2000000 -- "$3" | tr -d '\000' | awk -v is_final="$is_final" \
         -v from="$(date -d "@$1" +%T)" -v to="$(date -d "@$2" +%T)" \
         -v days="$(for at in "$1" "$2"; do date -d "@$at" '+%y[-/]?%m[-/]?%d|%b +0?%-d |%d.%b'; done | paste -sd '|')" '
         match($0, /(^|[^0-9:])[0-9][0-9]:[0-9][0-9]:[0-9][0-9]/) {

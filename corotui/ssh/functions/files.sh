@@ -15,7 +15,7 @@ print_sums() {
         fi
     done
     [ $# -gt 0 ] || return 0
-    if hashes=$(limit 10 sha256sum "$@"); then
+    if hashes=$(answer_of 10 sha256sum "$@"); then
         printf '%s\n' "$hashes" | while read -r hash _; do
             echo "sum $1 ${hash#\\}"
             shift

@@ -19,7 +19,7 @@ If Pacemaker stopped at most this long before corosync, one command is assumed t
 """
 _PROCESS = regex(
     r"(?P<name>[a-z]+) (?P<pid>[0-9]{1,10})(?: (?P<state>[A-Za-z]) (?P<parent>[0-9]{1,10}))?"
-    r"(?: since=(?P<since>[0-9]{1,12}) policy=(?P<policy>[0-9]?) in=(?P<container>\S*))? ?(?P<command>.*)"
+    r"(?: since=(?P<since>[0-9]{0,12}) policy=(?P<policy>[0-9]?) in=(?P<container>\S*))? ?(?P<command>.*)"
 )
 
 

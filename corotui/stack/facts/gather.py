@@ -11,12 +11,14 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_conf
+from corotui.cluster.reading import Unread
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.errors import WorkError
 from corotui.ssh.fanout import NodeResults, Shells, on_nodes
 from corotui.ssh.local import LocalShell
-from corotui.ssh.remote_script import FramedScript, describe_limits, read_script
+from corotui.ssh.remote_script import FramedScript, OutputSection, describe_limits, read_script, read_text
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import addresses, daemons, machine
 from corotui.stack.facts.cloud import parse_cloud
@@ -36,14 +38,38 @@ MANAGERS = (PROXMOX, PROXMOX_HA, "pcsd", "crmsh")
 """The names of the other cluster management tools that the facts script can detect."""
 
 
+_TOPICS = {
+    "programs": Topic.PACKAGES,
+    "packages": Topic.PACKAGES,
+    "signature-rule": Topic.PACKAGES,
+    "version": Topic.VERSION,
+    "service": Topic.SERVICE,
+    "processes": Topic.PROCESSES,
+    "conf": Topic.CONF,
+    "conf-file": Topic.CONF,
+    "authkey": Topic.AUTHKEY,
+    "addresses": Topic.ADDRESSES,
+    "links": Topic.NETWORK,
+    "routes": Topic.ROUTES,
+    "names": Topic.NAMES,
+    "ports": Topic.PORTS,
+    **dict.fromkeys(("firewalld", "ufw", "nftables", "iptables-backend", "iptables", "ip6tables"), Topic.FIREWALL),
+    **dict.fromkeys(("begin", "synchronised", "end"), Topic.CLOCK),
+    "disks": Topic.DISKS,
+}
+
+
 def parse_facts(
-    node: str, texts: Mapping[str, str], *, names: Sequence[str] = (), sent: float, received: float
+    node: str, readings: Mapping[str, str | Unread], *, names: Sequence[str] = (), sent: float, received: float
 ) -> NodeFacts:
-    """Build NodeFacts from the script's output. `texts` maps each section name to its text.
+    """Build NodeFacts from the text of each section. The fields of an unread section keep their defaults.
 
     `names` are the host names that the script resolved, in order. `sent` and `received` are the local Unix times before
     and after the round trip.
     """
+    texts = {name: reading for name, reading in readings.items() if isinstance(reading, str)}
+    if isinstance(readings.get("conf"), Unread):
+        texts.pop("conf-file", None)  # otherwise the file would look empty
 
     def text(name: str) -> str:
         return texts.get(name, "")
@@ -69,7 +95,10 @@ def parse_facts(
         uid=int(uid) if re.fullmatch(r"[0-9]{1,10}", uid) else None,
         root=identity.get("euid") == "0",
         os=machine.operating_system(
-            text("release"), machine=identity.get("machine", ""), kernel=identity.get("kernel", ""), programs=programs
+            text("release"),
+            machine=text("machine").strip() or identity.get("machine", ""),
+            kernel=identity.get("kernel", ""),
+            programs=programs,
         ),
         service_manager=daemons.service_manager(text("service")),
         corosync=_corosync(conf, texts, programs, running),
@@ -84,7 +113,7 @@ def parse_facts(
         clock=machine.clock(
             text("begin"), text("end"), sent=sent, received=received, synchronised=text("synchronised")
         ),
-        firewalls=machine.parse_firewalls(texts),
+        firewalls=machine.parse_firewalls(readings),
         iptables_backend=text("iptables-backend").strip(),
         ports=machine.parse_ports(text("ports"), {str(process.pid) for process in running}),
         disks=disks,
@@ -155,14 +184,15 @@ def _packages(text: str) -> dict[str, str]:
 
 def facts_script() -> FramedScript:
     """Return the facts script. Its arguments are the host names to resolve."""
-    return FramedScript(read_script("corotui.stack.facts", "script.sh"), name="facts", limit=4 << 20, reuse_shell=True)
+    body = read_script("corotui.stack.facts", "script.sh")
+    return FramedScript(body, name="facts", topics=_TOPICS, limit=4 << 20, reuse_shell=True)
 
 
 async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:
     """Gather one node's facts as root. The node resolves `names` in addition to its own host name.
 
-    If a tool hangs, it is listed in `NodeFacts.hung` and the remaining facts are still returned. Raises the same errors
-    as `Shell.run`, and WorkError if the node's output does not come from the script.
+    If a tool fails or hangs, it is listed in `NodeFacts.gaps`, and the remaining facts are still returned. Raises the
+    same errors as `Shell.run`, and WorkError if the node's output does not come from the script.
     """
     return await _gather(facts_script(), shell, names)
 
@@ -174,7 +204,7 @@ async def gather_identity(shell: Shell, names: Sequence[str]) -> NodeFacts:
 
 async def gather_basics(shell: Shell) -> NodeFacts:
     """Like `gather_facts`, but gather only the user, the version of corosync, and whether this is Proxmox VE."""
-    return await _gather(replace(facts_script(), name="basics"), shell, ())
+    return await _gather(replace(facts_script(), name="basics", checks_basics=False), shell, ())
 
 
 async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> NodeFacts:
@@ -185,8 +215,9 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
     received = time.time()
 
     def parse_output() -> NodeFacts:
-        texts = {name: section.text for name, section in sections.items()}
-        facts = parse_facts(shell.node, texts, names=to_resolve, sent=sent, received=received)
+        readings = {name: _reading(sections, name) for name in sections}
+        facts = parse_facts(shell.node, readings, names=to_resolve, sent=sent, received=received)
+        facts = replace(facts, gaps=script.gaps(shell.node, sections))
         hung, left_out = describe_limits(sections)
         hung_sections = tuple(name for name, section in sections.items() if section.timed_out)
         facts = replace(facts, hung=hung, hung_sections=hung_sections, left_out=(*left_out, *facts.left_out))
@@ -198,6 +229,15 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
 
     # Always parse in a thread: even 64 KiB of output can list 1,300 interfaces, which take 0.1 s.
     return await asyncio.to_thread(parse_output)
+
+
+def _reading(sections: Mapping[str, OutputSection], name: str) -> str | Unread:
+    section = sections[name]
+    if name == "names" and section.timed_out:  # corosync would get no answer from that resolver either
+        return section.text
+    if name in ("pmxcfs", "version"):  # their lines say what has failed
+        return section.text
+    return read_text(sections, name)
 
 
 async def gather_all(shells: Shells, *, names: Sequence[str] = ()) -> NodeResults[NodeFacts]:

@@ -11,6 +11,7 @@ from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from itertools import pairwise
 
+from corotui.cluster.reading import Unread
 from corotui.conf.version import FEATURES
 from corotui.patterns import regex
 from corotui.stack.facts.model import Clock, Disk, File, Firewall, IpAddress, Os, PortUse, Route
@@ -228,11 +229,14 @@ _FIREWALLS = {
 """Two patterns for each firewall tool's output: one matches if the tool ran, the other if packets are filtered."""
 
 
-def parse_firewalls(texts: Mapping[str, str]) -> tuple[Firewall, ...]:
+def parse_firewalls(readings: Mapping[str, str | Unread]) -> tuple[Firewall, ...]:
     """Parse the firewall sections. An empty section means that the firewall is not installed or has no rules."""
     firewalls = []
     for tool, (success_pattern, filter_pattern) in _FIREWALLS.items():
-        if text := texts.get(tool, "").strip("\n")[:_RULES_LIMIT]:
+        reading = readings.get(tool, "")
+        if isinstance(reading, Unread):
+            firewalls.append(Firewall(tool, None))
+        elif text := reading.strip("\n")[:_RULES_LIMIT]:
             is_complete = len(text) < _RULES_LIMIT - 2  # truncated text may have lost a newline at either end
             is_known = not is_complete or re.search(success_pattern, text, re.MULTILINE)
             active = bool(re.search(filter_pattern, text, re.MULTILINE)) if is_known else None

@@ -25,6 +25,7 @@ from typing import cast
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
+from corotui.cluster.gaps import QueryGap, Topic, has_read
 from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.conf.version import Version, version_or_none
 from corotui.stack.facts.daemons import DaemonProcess, Service
@@ -419,6 +420,8 @@ class NodeFacts:
     """One message for each tool that timed out. The output of these tools is missing from the facts."""
     hung_sections: tuple[str, ...] = ()
     """The sections of the facts script in which a tool timed out."""
+    gaps: tuple[QueryGap, ...] = ()
+    """What was not read. The fields of those topics have their defaults, which say nothing about the node."""
     left_out: tuple[str, ...] = ()
     """One message for each output that exceeded the size limit and was truncated."""
     iptables_backend: str = ""
@@ -427,6 +430,10 @@ class NodeFacts:
     """The setting that makes the package manager reject unsigned files, or ""."""
     package_checks: tuple[PackageCheck, ...] | None = None
     """Whether the node can install what it lacks. None until a separate, slower query has checked that."""
+
+    def has_read(self, *topics: Topic) -> bool:
+        """True if the facts of these topics are known, so that a thing that they lack does not exist."""
+        return has_read(self.gaps, *topics)
 
     def disabled_repositories(self, use: PackageUse | None) -> tuple[str, ...]:
         """Return the repositories that an installation for this use has to enable."""

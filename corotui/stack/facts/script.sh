@@ -17,16 +17,20 @@ packages="corosync corosynclib libcorosync4 corosync-libs libknet1 libqb0 libqb1
 have() { command -v "$1" >/dev/null 2>&1; }
 
 who() {
-    number=$(id -u)
-    user=root
-    [ "$number" = 0 ] || user=$(id -un)
+    number=0 user=root
+    [ -O / ] || { number=$(answer_of 3 id -u) && user=$(answer_of 3 id -un); }
     printf 'user %s\nuid %s\neuid %s\n' "${SUDO_USER:-$user}" "${SUDO_UID:-$number}" "$number"
-    set -- $(uname -nrm) # prints name, kernel and machine, regardless of option order
-    host=$1
-    printf 'hostname %s\nmachine %s\nkernel %s\n' "$1" "$3" "$2"
+    read -r host </proc/sys/kernel/hostname
+    read -r kernel </proc/sys/kernel/osrelease
+    printf 'hostname %s\nkernel %s\n' "$host" "$kernel"
 }
 
-release() { (cd "$ETC" && grep -sH . os-release redhat-release system-release SuSE-release debian_version); }
+release() {
+    for name in os-release redhat-release system-release SuSE-release debian_version; do
+        [ -r "$ETC/$name" ] || continue
+        while read -r line || [ -n "$line" ]; do printf '%s:%s\n' "$name" "$line"; done <"$ETC/$name"
+    done
+}
 
 programs() {
     for program in $programs; do
@@ -36,8 +40,9 @@ programs() {
 
 # shellcheck disable=SC2086
 packages() {
-    limit 5 dpkg-query -W -f='${Package} ${Version} ${Status}\n' $packages
-    limit 8 rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE} rpm\n' $packages
+    # Both tools fail for each package that is not installed. The query of dpkg itself shows that the database is readable.
+    ! have dpkg-query || accepting 1 answer_of 5 dpkg-query -W -f='${Package} ${Version} ${Status}\n' dpkg $packages
+    ! have rpm || accepting any answer_of 8 rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE} rpm\n' $packages
 }
 
 # The DISA STIG for RHEL requires localpkg_gpgcheck.
@@ -58,19 +63,21 @@ conf() { [ -f "$ETC/corosync/corosync.conf" ] && head -c 262145 "$ETC/corosync/c
 
 file() { [ -e "$1" ] && stat -L -c 'stat %s %a %U %G' "$1"; }
 
-authkey() { file "$ETC/corosync/authkey" && [ -f "$ETC/corosync/authkey" ] && limit 5 sha256sum <"$ETC/corosync/authkey"; }
+authkey() { file "$ETC/corosync/authkey" && [ -f "$ETC/corosync/authkey" ] && key_sum; }
+
+# Only root can read the key.
+key_sum() { [ ! -r "$ETC/corosync/authkey" ] || answer_of 5 sha256sum <"$ETC/corosync/authkey"; }
 
 # Debian's package ships a single-node corosync.conf; print dpkg's checksum of it. In every release, that file begins
 # with a reference to the manual page.
 sample() {
     [ -f "$ETC/corosync/corosync.conf" ] || return
     case $(head -c 20 "$ETC/corosync/corosync.conf") in "# Please read the "*) ;; *) return ;; esac
-    limit 5 dpkg-query -W -f='${Conffiles}\n' corosync | sed -n 's#^ /etc/corosync/corosync.conf #packaged #p'
+    accepting "1 127" limit 5 dpkg-query -W -f='${Conffiles}\n' corosync | sed -n 's#^ /etc/corosync/corosync.conf #packaged #p'
 }
 
 addresses() {
-    limit 5 ip -d -o link
-    limit 5 ip -o addr
+    answer_of 5 ip -d -o link && answer_of 5 ip -o addr
 }
 
 # Speed, carrier changes, bus address and LLDP switch name of each interface. Reading sysfs needs no extra process.
@@ -83,13 +90,14 @@ links() {
         read -r changes <"$folder/carrier_changes" && echo "${folder##*/} changes $changes"
         [ -d "$folder/device" ] && (cd -P "$folder/device" && echo "${folder##*/} device ${PWD##*/}")
     done
-    limit 3 lldpctl -f keyvalue | sed -n 's/^lldp\.\([^.=]*\)\.chassis\.name=/\1 switch /p'
+    have lldpctl || return 0
+    accepting any limit 3 lldpctl -f keyvalue | sed -n 's/^lldp\.\([^.=]*\)\.chassis\.name=/\1 switch /p'
 }
 
 # IPv4 routes (the limit is enough for any host that is not a router) and IPv6 default routes.
 routes() {
-    limit 5 ip -o route | head -n 1000
-    limit 5 ip -o -6 route show default
+    limit 3 ip -o route | head -n 1000
+    accepting any limit 2 ip -o -6 route show default # fails without IPv6
 }
 
 # Each line begins with the index of the name; 0 is the node's own. A single getent call prints each name next to its
@@ -97,27 +105,27 @@ routes() {
 # once.
 names() {
     set -- "$host" "$@"
-    if found=$(limit 4 getent ahosts "$@"); then
+    if found=$(accepting "2 124" answer_of 4 getent ahosts "$@"); then
         printf '%s\n' "$found" | awk 'NF > 2 { names++ } { print names - 1, $0 }'
     else
         number=0
         for name; do
-            limit 4 getent ahosts "$name" | sed "s/^/$number /" &
+            accepting 2 answer_of 4 getent ahosts "$name" | sed "s/^/$number /" &
             number=$((number + 1))
         done
     fi
-    limit 4 hostname -f | sed 's/^/fqdn /' &
+    accepting "any 127" limit 4 hostname -f | sed 's/^/fqdn /' &
     wait
 }
 
 # corosync uses only UDP. Listing TCP sockets as well would double the time on a large host.
 ports() {
-    found=$(limit 4 ss -ulnpe)
+    found=$(answer_of 4 ss -ulnpe)
     printf '%s\n' "$found"
     case $found in *')) uid:'*) ;; *) return 0 ;; esac
     users=$(printf '%s\n' "$found" | sed -n 's/.*)) uid:\([0-9]*\) ino:.*/\1/p' | sort -u | head -n 20)
     # shellcheck disable=SC2086
-    [ -z "$users" ] || limit 2 getent passwd $users | sed 's/^/user /'
+    [ -z "$users" ] || accepting 2 limit 2 getent passwd $users | sed 's/^/user /'
 }
 
 # Since firewalld 2.3.4, firewall-cmd waits 10 s for a daemon that is not running, so look for the process first. With
@@ -128,7 +136,8 @@ firewalld() {
         echo "not running"
         return 0
     fi
-    limit 6 firewall-cmd --state 2>&1 && limit 6 firewall-cmd --list-all-zones
+    # 252 means that the daemon is not running (firewall-cmd(1)).
+    accepting 252 answer_of 6 firewall-cmd --state 2>&1 && answer_of 6 firewall-cmd --list-all-zones
 }
 
 # rules COMMAND...: print the command's output, up to the size limit, and its exit code.
@@ -136,13 +145,19 @@ rules() {
     { limit 5 "$@"; echo "# rc $?"; } | head -c 65536
 }
 
-nftables() { ! have nft || rules nft list ruleset; }
+# An empty ruleset looks like an nft that prints nothing.
+nftables() {
+    have nft || return 0
+    found=$(rules nft list ruleset)
+    printf '%s\n' "$found"
+    [ "$found" != "# rc 0" ] || answer_of 2 nft --version >/dev/null
+}
 
 # Versions before 1.8 name no backend, and have only the legacy one.
 iptables_backend() {
     backend=
     have iptables || return 0
-    found=$(limit 5 iptables -V) || return
+    found=$(answer_of 5 iptables -V) || return
     case $found in *nf_tables*) backend=nf_tables ;; *) backend=legacy ;; esac
     echo "$backend"
 }
@@ -159,8 +174,8 @@ filter_table() {
 }
 
 synchronised() {
-    limit 3 timedatectl status
-    limit 3 chronyc -n tracking
+    [ ! -d /run/systemd/system ] || accepting 127 answer_of 3 timedatectl status
+    accepting "any 127" limit 3 chronyc -n tracking # fails if another daemon keeps the time
 }
 
 # Print a df row for each directory that corosync writes to, marked "rw", or "ro" if not even root can write to it.
@@ -174,7 +189,7 @@ free_space() {
         done
         set -- "$@" "$path"
     done
-    if found=$(limit 4 df -Pk "$@"); then
+    if found=$(answer_of 4 df -Pk "$@"); then
         printf '%s\n' "$found" | {
             read -r _
             for path in $places; do
@@ -214,7 +229,7 @@ managers() {
         echo proxmox
         [ -z "$readable" ] || ! pve_limit 2 grep -qs '^[a-z]' "$ETC/pve/ha/resources.cfg" || echo proxmox-ha
     fi
-    [ ! -d /var/lib/pcsd ] || ! limit 5 systemctl -q is-active pcsd || echo pcsd
+    [ ! -d /var/lib/pcsd ] || ! accepting "3 4" limit 5 systemctl -q is-active pcsd || echo pcsd
     [ ! -s /var/log/crmsh/crmsh.log ] || echo crmsh
 }
 
@@ -236,7 +251,7 @@ fetch_metadata() {
     {
         printf 'header = "%s"\nwrite-out = "\\n@@ %%{url_effective} %%{http_code}\\n"\n' "$header"
         for path; do printf 'url = "%s/%s"\n' "$METADATA" "$path"; done
-    } | limit "$most" curl -q -s -g -m 1 --noproxy '*' -K -
+    } | accepting "any 127" limit "$most" curl -q -s -g -m 1 --noproxy '*' -K -
 }
 
 # MAC addresses of the physical interfaces, used in EC2 metadata paths.
@@ -248,7 +263,7 @@ macs() {
 
 ec2() {
     # Request a session token. A service without tokens (IMDSv1) is not queried.
-    key=$(limit 2 curl -q -sf -m 1 --noproxy '*' -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' \
+    key=$(accepting "any 127" limit 2 curl -q -sf -m 1 --noproxy '*' -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' \
         $METADATA/latest/api/token)
     [ -n "$key" ] || return
     base=latest/meta-data
@@ -340,6 +355,7 @@ fi
 shift
 section begin date +%s.%N
 section who who
+section machine answer_of 3 uname -m
 section release release
 section programs programs
 section packages packages
@@ -357,7 +373,7 @@ section routes routes
 section names names "$@"
 section ports ports
 section firewalld firewalld
-section ufw limit 6 ufw status verbose
+section ufw accepting 127 answer_of 6 ufw status verbose
 section nftables nftables
 section iptables-backend iptables_backend
 section iptables filter_table ip_tables_names iptables

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import MAX_NAME, bounded_lines
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
 from corotui.ssh.shell import Shell
@@ -15,7 +16,7 @@ from corotui.stack.pacemaker.resource_config import AgentAction, ResourceConfig
 from corotui.stack.pacemaker.scheduler import ask_scheduler
 from corotui.stack.pacemaker.scheduler_output import Inspection, SchedulerOutput
 
-_ERRORS = FramedScript('shift\nsection lines resource_log "$@"\n', name="action-errors")
+_ERRORS = FramedScript('shift\nsection lines resource_log "$@"\n', name="action-errors", topic=Topic.LOGS)
 _MAX_ERRORS = 3  # lines for each failed action
 
 

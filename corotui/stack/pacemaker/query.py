@@ -9,13 +9,14 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
 from corotui.error_lines import error_summary
 from corotui.errors import WorkError
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript, text_of
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.status import Origin, Pacemaker, PacemakerStatus, QueryProblem
@@ -24,9 +25,13 @@ from corotui.stack.pacemaker.values import is_true
 
 STATUS = """\
 pacemaker_status() {
-    limit 15 crm_mon --output-as=xml --inactive && return
-    [ $? != 124 ] || return 124
-    limit 15 crm_mon -X -r
+    local xml
+    xml=$(accepting any limit 15 crm_mon --output-as=xml --inactive)
+    case $?/$xml in
+    0/?*) printf '%s\\n' "$xml" ;;
+    124/*) return 124 ;;
+    *) answer_of 15 crm_mon -X -r ;;
+    esac
 }
 """
 """A shell function that prints the state as XML. Releases before 2.0.3 need -X, and 2.0.3 needs --inactive."""
@@ -40,33 +45,43 @@ SCRIPT = FramedScript(
     + r"""
 tools() {
     for tool in crm_mon pcs crm; do ! command -v "$tool" >/dev/null 2>&1 || echo "$tool"; done
-    ! grep -qs '<primitive ' /var/lib/pacemaker/cib/cib.xml || echo resources
-    [ -O / ] || id -nG | grep -qw haclient || echo unprivileged
-    [ -z "$pacemaker_pids" ] || echo running
+    [ -O / ] || case " $(answer_of 3 id -nG) " in *" haclient "*) ;; *) echo unprivileged ;; esac
+    if [ -n "$pacemaker_pids" ]; then
+        echo running
+    elif [ -r /var/lib/pacemaker/cib/cib.xml ]; then
+        count=$(accepting 1 answer_of 5 grep -c -m 1 '<primitive ' /var/lib/pacemaker/cib/cib.xml)
+        [ "$count" != 1 ] || echo resources
+    fi
 }
 earlier() {
-    cd /var/lib/pacemaker/cib || return
-    set -- cib.xml $(ls -t | grep '^cib-[0-9]*\.raw$' | head -n 100)
-    stat -c '%n:%Y' "$@"
-    grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
+    cd /var/lib/pacemaker/cib && [ -r cib.xml ] || return
+    set -- cib.xml
+    for file in $(answer_of 3 ls -t); do
+        case $file in cib-*.raw) [ $# -gt 100 ] || set -- "$@" "$file" ;; esac
+    done
+    answer_of 3 stat -c '%n:%Y' "$@"
+    answer_of 5 grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
 }
 read_status() {
     status=$(pacemaker_status) && printf '%s\n' "$status" && return
     failure=$?
     return "$failure"
 }
-status_error() { { limit 2 crm_mon -1 >/dev/null; } 2>&1; }
+status_error() { { accepting "any 124 127" limit 2 crm_mon -1 >/dev/null; } 2>&1; }
 failure=
 pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools
 if [ -n "$pacemaker_pids" ]; then
     section status read_status
     case $failure in "" | 124) ;; *) section error status_error ;; esac
-    case $status in *"<current_dc present=\"true"*) section cib limit 15 cibadmin -Q ;; esac
+    case $status in *"<current_dc present=\"true"*) section cib answer_of 15 cibadmin -Q ;; esac
     case $status in *standby=\"true\"* | *maintenance*=\"true\"*) section earlier earlier ;; esac
 fi
 """,
     name="pacemaker",
+    topic=Topic.PACEMAKER,
+    topics={"cib": Topic.CIB, "earlier": Topic.CIB, "error": None},
+    checks_basics=False,
     reuse_shell=True,
     seconds=45.0,
     limit=OUTPUT_LIMIT,
@@ -79,7 +94,11 @@ _ATTRIBUTE = regex(r'([\w-]+)="([^"]*)"')
 
 _FETCH_CIB = RemoteScript(
     """\
-if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else [ "$2" != live ] && cat "$2"; fi
+if [ -n "$(daemon_pids pacemakerd)" ]; then
+    answer_of 15 cibadmin -Q
+else
+    [ "$2" != live ] && [ -s "$2" ] && answer_of 15 cat "$2"
+fi
 """,
     limit=OUTPUT_LIMIT,
     name="fetch-cib",
@@ -93,8 +112,8 @@ async def fetch_cib(shell: Shell, *, live_only: bool = False) -> CibCopy:
 
     Raises WorkError if the CIB cannot be read, and the errors of `Shell.run`.
     """
-    result = await _FETCH_CIB.run(shell, "live" if live_only else _STORED_CIB, purpose=Purpose.SECRET)
-    cib = await asyncio.to_thread(parse_cib, result.stdout) if result.ok else None
+    result = await _FETCH_CIB.query(shell, Topic.CIB, "live" if live_only else _STORED_CIB, purpose=Purpose.SECRET)
+    cib = await asyncio.to_thread(parse_cib, result.output.stdout) if result.output.ok else None
     if cib is None:
         raise WorkError(
             "Cannot read Pacemaker's configuration.",
@@ -123,7 +142,7 @@ async def fetch_state_and_cib(shell: Shell, purpose: Purpose = Purpose.WORK) -> 
     """Return what `fetch_pacemaker` returns, and the CIB if Pacemaker has a DC. Takes one round trip."""
     sections = await SCRIPT.run(shell, purpose=purpose)
     now = time.time()
-    cib = await asyncio.to_thread(parse_cib, text_of(sections, "cib"))
+    cib = await asyncio.to_thread(parse_cib, text_seen(sections, "cib"))
     state = await asyncio.to_thread(parse_pacemaker, sections, now, cib)
     return state and replace(state, asked=shell.node), cib
 
@@ -135,11 +154,11 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibC
     """
     if not sections.get("tools", MISSING_SECTION).is_complete:
         return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, query_problem=QueryProblem.NO_RESPONSE)
-    tools = lines_of(text_of(sections, "tools"))
+    tools = lines_of(text_seen(sections, "tools"))
     if "crm_mon" not in tools and "running" not in tools:
         return None
     tool = next((name for name in ("pcs", "crm") if name in tools), "")
-    status = parse_status(text_of(sections, "status"), now, cib)
+    status = parse_status(text_seen(sections, "status"), now, cib)
     if status is None:
         problem = _query_problem(tools, sections.get("status", MISSING_SECTION))
         if problem is not None:
@@ -150,7 +169,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibC
     cib_problem = None
     if cib is None and status.standing is PacemakerStatus.KNOWN:
         cib_problem = _query_problem(tools, sections.get("cib", MISSING_SECTION))
-    origins = dict(_origins(text_of(sections, "earlier")))
+    origins = dict(_origins(text_seen(sections, "earlier")))
     return replace(status, tool=tool, origins=origins, cib_problem=cib_problem)
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 import asyncio
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.patterns import regex
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
@@ -23,15 +24,17 @@ _COMPLETE = "Transition Summary"
 
 # With --show-scores, 2.1.0 to 2.1.7 print neither headings nor bullets. The last line shows that the tool succeeded.
 _SCRIPT = RemoteScript(
-    ON_COPY
-    + rf"""
+    with_basics_check(
+        ON_COPY
+        + rf"""
 cat >cib.xml
-{{ limit 60 crm_simulate -x cib.xml --run --show-scores 2>/dev/null && echo '{_COMPLETE}'; }} |
+{{ answer_of 60 crm_simulate -x cib.xml --run --show-scores && echo '{_COMPLETE}'; }} |
     grep -E -e '^[ *]*(Start|Promote|Recover|Restart|Move|Stop|Demote|Fence) ' -e '^{_COMPLETE}$' \
         -e '(primitive|native)_.* score on ' -e ' promotion score '
 printf '\0'
-limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
-""",
+accepting any limit 30 crm_verify -x cib.xml -V 2>&1 | head -n 100
+"""
+    ),
     timeout=100.0,
     limit=OUTPUT_LIMIT,
     name="scheduler",
@@ -51,8 +54,8 @@ _REPORTED_ELSEWHERE = regex(r"STONITH|fencing resources|Preventing \S+ from|is a
 
 async def ask_scheduler(shell: Shell, cib: CibCopy) -> SchedulerOutput:
     """Return what the scheduler reports about a copy of the CIB. Raises the errors of `Shell.run`."""
-    result = await _SCRIPT.run(shell, data=cib.xml, purpose=Purpose.SECRET)
-    report, _, verification = result.stdout.partition(b"\0")
+    result = await _SCRIPT.query(shell, Topic.PACEMAKER, data=cib.xml, purpose=Purpose.SECRET)
+    report, _, verification = result.output.stdout.partition(b"\0")
     return await asyncio.to_thread(
         parse_scheduler, bounded_text(report, limit=OUTPUT_LIMIT), bounded_text(verification)
     )

@@ -13,8 +13,9 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic, cause_of
 from corotui.errors import WorkError
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.graph import Action, ActionKind, GraphReader, scheduled_shutdowns
@@ -31,7 +32,8 @@ from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.pacemaker.values import parse_xml
 
 ON_COPY = """\
-dir=$(mktemp -d /run/corotui-simulation.XXXXXX 2>/dev/null || mktemp -d -p "${XDG_RUNTIME_DIR:-/tmp}") || exit 1
+dir=$(mktemp -d /run/corotui-simulation.XXXXXX 2>/dev/null)
+[ -n "$dir" ] || dir=$(answer_of 5 mktemp -d -p "${XDG_RUNTIME_DIR:-/tmp}") || exit 1
 cd "$dir" || exit 1
 trap 'rm -rf "$dir"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
@@ -47,17 +49,20 @@ _OPERATIONS_PER_SECOND = 3
 """A low estimate of the speed of `crm_simulate --simulate`, which searches the whole CIB for each result it records."""
 
 _SIMULATE = RemoteScript(
-    STATUS
-    + ON_COPY
-    + r"""
+    with_basics_check(
+        STATUS
+        + ON_COPY
+        + r"""
 cat >input
 sed -n 1p input >cib.xml
-! grep -q . cib.xml || pacemaker_status 2>/dev/null || exit 1
+! grep -q . cib.xml || pacemaker_status || exit 1
 sed -n 2p input >cib.xml
-limit "$2" crm_simulate -Q -S -x cib.xml -G graph.xml -O next.xml >/dev/null 2>&1 || exit
-mv next.xml cib.xml
-printf '\0' && cat graph.xml && printf '\0' && pacemaker_status 2>/dev/null && printf '\0' && cat cib.xml
-""",
+limit "$2" crm_simulate -Q -S -x cib.xml -G graph.xml -O next.xml >/dev/null || exit
+[ -s next.xml ] || { tell_corotui "failed crm_simulate 0 "; exit 1; }
+CIB_file=$PWD/next.xml
+printf '\0' && cat graph.xml && printf '\0' && pacemaker_status && printf '\0' && cat next.xml
+"""
+    ),
     limit=2 * OUTPUT_LIMIT,
     name="simulate",
     reuse_shell=True,
@@ -160,11 +165,17 @@ def _blocked_shutdowns(transition: _Transition) -> dict[str, tuple[str, ...]]:
 async def _run_transition(shell: Shell, current: CibCopy | None, supposed: CibCopy, limit: int) -> _Transition:
     lines = [b"" if current is None else current.xml, supposed.xml]
     request = b"".join(line.replace(b"\n", b" ") + b"\n" for line in lines)
-    result = await _SIMULATE.run(shell, str(limit), data=request, purpose=Purpose.SECRET, timeout=limit + _STATUS_LIMIT)
-    transition = await asyncio.to_thread(_parse, result.stdout, current) if result.ok else None
+    seconds = limit + _STATUS_LIMIT
+    result = await _SIMULATE.query(
+        shell, Topic.PACEMAKER, str(limit), data=request, purpose=Purpose.SECRET, timeout=seconds
+    )
+    transition = None
+    if result.output.ok and not result.gaps:
+        transition = await asyncio.to_thread(_parse, result.output.stdout, current)
     if transition is None:
+        cause = cause_of(result.gaps, Topic.PACEMAKER) or "crm_simulate failed"
         raise WorkError(
-            "Cannot predict what Pacemaker will do, because `crm_simulate` failed.",
+            f"Cannot predict what Pacemaker will do, because {cause}.",
             node=shell.node,
             next_step="Run `crm_simulate --live-check --simulate` on the node to see the reason.",
         )

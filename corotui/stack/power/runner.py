@@ -23,14 +23,16 @@ from corotui.ssh.remote_script import (
     read_script,
     sentinel_line,
     split_sections,
-    text_of,
+    text_seen,
 )
 from corotui.ssh.shell import Shell
 from corotui.stack.power.calls import READ_ONLY_ACTIONS, AgentCall
 from corotui.stack.power.metadata import AGENT_DIRECTORY, is_agent_name
 from corotui.stack.power.ping import PingResult, read_ping
 
-_SCRIPT = FramedScript(read_script("corotui.stack.power", "call.sh"), name="fence-query", limit=4 << 20)
+_SCRIPT = FramedScript(
+    read_script("corotui.stack.power", "call.sh"), name="fence-query", checks_basics=False, limit=4 << 20
+)
 _SECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"  # noqa: S105 - a path
 _EXAMINATION_SECONDS = 60
 _HOST = regex(r"[A-Za-z0-9:][\w.:%-]{0,254}", re.ASCII)
@@ -123,7 +125,7 @@ def _input_lines(values: Mapping[str, str]) -> str:
 
 
 def _reply(call: AgentCall, sections: Mapping[str, OutputSection], seconds: float) -> AgentReply:
-    if text_of(sections, "missing"):
+    if text_seen(sections, "missing"):
         return AgentReply(lacks_secret=True)
     agent = sections.get("agent", MISSING_SECTION)
     on_node = sections.get("secrets", MISSING_SECTION)
@@ -139,7 +141,7 @@ def _reply(call: AgentCall, sections: Mapping[str, OutputSection], seconds: floa
         path=DevicePath(
             _outcome(sections, "resolve", failure=_NOT_FOUND),
             _answers_ping(sections.get("ping", MISSING_SECTION)),
-            one_line(text_of(sections, "connect").strip(), limit=20),
+            one_line(text_seen(sections, "connect").strip(), limit=20),
         ),
         seconds=seconds,
     )

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection
@@ -32,6 +33,7 @@ for kind in "$@"; do
 done
 """,
     name="ceph",
+    topic=Topic.DATA,
     seconds=80.0,
 )
 _REFUSAL = regex(r"Error E(?:BUSY|AGAIN): (.+)")

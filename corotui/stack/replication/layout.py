@@ -6,6 +6,7 @@ from fnmatch import fnmatchcase
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list, format_size
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.ssh.remote_script import FramedScript, read_script, read_section
@@ -13,7 +14,9 @@ from corotui.ssh.shell import Shell
 
 CONFIGURATION = "*.conf*"
 """The node's own files that the copy keeps."""
-_SCRIPT = FramedScript(read_script("corotui.stack.replication", "layout.sh"), name="data-layout", reuse_shell=True)
+_SCRIPT = FramedScript(
+    read_script("corotui.stack.replication", "layout.sh"), name="data-layout", topic=Topic.DATA, reuse_shell=True
+)
 # From "Database File Layout" in PostgreSQL's manual, with the default directory of its log.
 _SERVER_FILES = (
     "PG_VERSION",

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import bounded_text, lines_of, parse_int
 from corotui.errors import CorotuiError
@@ -40,7 +41,8 @@ _CLIENTS: Mapping[Software | None, Client] = {
 
 # The queries run simultaneously, so that a hung one delays no other. Their output is printed in order, because
 # simultaneous writes to one pipe can mix. A pipe holds the output of the later queries meanwhile.
-_QUERY = """{{ output=$(query_{number} 2>&1 </dev/null); code=$?; {earlier}printf '%s\\0%s\\0' "$code" "$output"; }}"""
+_QUERY = """{{ output=$(accepting "1 2 3" query_{number} 2>&1 </dev/null); code=$?
+{earlier}printf '%s\\0%s\\0' "$code" "$output"; }}"""
 
 
 async def with_replication(
@@ -144,8 +146,8 @@ async def _run(shell: Shell, resources: Sequence[Resource], cib: CibCopy, limit:
     body = "\n".join((*lines, " | ".join(queries), ""))
     script = RemoteScript(body, limit + _TRANSFER_LIMIT, name="replication", reuse_shell=True)
     # A poll is not logged, so the script may hold a password.
-    result = await script.run(shell, *(resource.name for resource in resources), purpose=Purpose.POLL)
-    parts = [bounded_text(part) for part in result.stdout.split(b"\0")[:-1]]
+    result = await script.query(shell, Topic.DATA, *(resource.name for resource in resources), purpose=Purpose.POLL)
+    parts = [bounded_text(part) for part in result.output.stdout.split(b"\0")[:-1]]
     replies = {}
     for resource, code, output in zip(resources, parts[::2], parts[1::2], strict=False):
         exit_code = parse_int(code.rpartition("\n")[2])

@@ -11,10 +11,11 @@ from posixpath import dirname
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, text_of
+from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
@@ -22,7 +23,9 @@ from corotui.stack.pacemaker.values import HOLD_PREFIX, is_true
 from corotui.stack.replication.layout import DataLayout
 from corotui.stack.replication.lineage import Lineage, parse_forks, parse_position, segment_start
 
-_SCRIPT = FramedScript(read_script("corotui.stack.replication", "stored.sh"), name="stored-data", reuse_shell=True)
+_SCRIPT = FramedScript(
+    read_script("corotui.stack.replication", "stored.sh"), name="stored-data", topic=Topic.DATA, reuse_shell=True
+)
 _USUAL_UNITS = ("dbus", "dbus-broker", "rsyslog", "sbd", "syslog", "systemd-journald")
 _FAILURES = {
     "failed: pg_controldata": "pg_controldata is missing or has failed",
@@ -215,7 +218,7 @@ def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) 
         return None if data.state is DataState.UNKNOWN else data
 
     name = f"data-{database.resource}"
-    for line in lines_of(text_of(sections, name)):
+    for line in lines_of(text_seen(sections, name)):
         if line in _FAILURES:
             return UnreadData(database, node, _FAILURES[line])
     data = read_section(sections, name, parse)
@@ -223,7 +226,7 @@ def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) 
         return UnreadData(database, node, data.reason)
     if isinstance(data, Absent):
         data = StoredData(database, node, DataState.MISSING if node in database.held_nodes else DataState.UNKNOWN)
-    if data.state is not DataState.RUNNING and any(map(_may_repair, text_of(sections, "jobs").split())):
+    if data.state is not DataState.RUNNING and any(map(_may_repair, text_seen(sections, "jobs").split())):
         return StoredData(database, node)
     return data
 

@@ -82,7 +82,7 @@ def test_route_lookup_uses_link_address_as_source(tmp_path):
     )
     (tmp_path / "ip").chmod(0o755)
     words = ["sh", "-s", "routes", "10.77.3.21 10.77.3.2", "10.78.3.2"]
-    output = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": isolated_path(tmp_path)})
+    output = subprocess.check_output(words, input=gather._ROUTES.text.encode(), env={"PATH": isolated_path(tmp_path)})
     assert output.decode().splitlines()[2:-1] == ["route get 10.77.3.2 from 10.77.3.21", "route get 10.78.3.2 "]
 
 

@@ -16,6 +16,8 @@ from corotui.cluster.finding import (
     RollOut,
     Severity,
 )
+from corotui.cluster.gap_log import GapLog, noting_gaps
+from corotui.cluster.gaps import Topic
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import outgoing_json
 from corotui.diagnosis.doctor.assessment import explains
@@ -709,11 +711,21 @@ async def test_truncated_output_does_not_raise() -> None:
         await findings(nodes)
 
 
-@pytest.mark.parametrize("garbled", ["Quorate: hostile\nMembership information\n", ""])
-async def test_garbled_output_from_a_member_is_reported_as_unusable(nodes: Nodes, garbled: str) -> None:
-    nodes["node3"].ring["quorumtool"] = (0, garbled)
+async def test_garbled_output_from_a_member_is_reported_as_unusable(nodes: Nodes) -> None:
+    nodes["node3"].ring["quorumtool"] = (0, "Quorate: hostile\nMembership information\n")
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == (OUTPUT_UNUSABLE, "node3")
+
+
+@pytest.mark.parametrize("reply", [(0, ""), (1, "Segmentation fault"), (126, ""), (127, "")])
+async def test_broken_quorumtool_is_a_gap_and_never_a_loss_of_quorum(nodes: Nodes, reply: tuple[int, str]) -> None:
+    nodes["node3"].ring["quorumtool"] = reply
+    with noting_gaps(GapLog()) as log:
+        assert not await findings(nodes)
+    assert [(gap.node, gap.topic) for gap in log.gaps] == [("node3", Topic.QUORUM)]
+    for node in nodes.values():
+        node.ring["quorumtool"] = reply
+    assert [(finding.code, finding.certain) for finding in await findings(nodes)] == [("quorum-unknown", False)]
 
 
 @pytest.mark.parametrize(

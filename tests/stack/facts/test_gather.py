@@ -14,6 +14,7 @@ from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import split_sections
+from corotui.ssh.tool_reports import without_reports
 from corotui.stack.facts import gather
 from corotui.stack.facts.gather import gather_all, gather_facts
 from corotui.stack.facts.machine import parse_firewalls
@@ -92,7 +93,7 @@ async def run_script(folder: Path, *changes: tuple[str, object]) -> dict[str, st
         text = text.replace(old, str(new))
     shell = FakeShell(local_processes(environ={"PATH": str(folder)}))
     result = await shell.run("sh -s facts localhost", stdin=f"mark=MARK\n{text}".encode(), limit=3 << 20)
-    assert result.stderr == b""
+    assert without_reports(result.stderr, "MARK") == b""
     return {name: section.text for name, section in split_sections(result.stdout, "MARK").items()}
 
 

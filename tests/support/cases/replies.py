@@ -103,9 +103,10 @@ def record(*words: str | Path) -> tuple[Answer, Conversation]:
         try:
             result = await work
         except errors.CorotuiError as error:
-            fields = {name: value for name, value in vars(error).items() if name != "stdout"}
+            fields = {name: value for name, value in vars(error).items() if name not in ("stdout", "stderr")}
             described = json.dumps([type(error).__name__, fields])
-            reply = NodeReply(node, query, stdout=_text(getattr(error, "stdout", b"")), error=described)
+            outputs = {name: _text(getattr(error, name, b"")) for name in ("stdout", "stderr")}
+            reply = NodeReply(node, query, error=described, **outputs)
             replies[index] = replace(reply, seconds=round(time.monotonic() - began, 3))
             raise
         replies[index] = NodeReply(node, query, round(time.monotonic() - began, 3))
@@ -157,7 +158,7 @@ class _RecordedNode:
         if reply is None or reply.seconds is None:
             await asyncio.sleep(10)
             raise errors.NodeUnreachableError("the connection timed out", node=self.node, stage="connect")
-        await self._deliver(reply, b"")
+        await self._deliver(reply)
         return self
 
     async def run(self, command: str, *, stdin: bytes | None = None, timeout: float = 30.0, **_: Any) -> CommandResult:
@@ -168,18 +169,21 @@ class _RecordedNode:
             await asyncio.sleep(timeout)
             raise errors.CommandTimeoutError(node=self.node, command=command, seconds=timeout)
         sentinel = _SENTINEL.search((stdin or b"").decode(_BYTES) + command)
-        stdout = reply.stdout.replace(_RECORDED_SENTINEL, sentinel[0] if sentinel else "").encode(_BYTES)
-        await self._deliver(reply, stdout)
-        return CommandResult(self.node, command, reply.exit_code, stdout, reply.stderr.encode(_BYTES), reply.seconds)
+        stdout, stderr = (
+            text.replace(_RECORDED_SENTINEL, sentinel[0] if sentinel else "").encode(_BYTES)
+            for text in (reply.stdout, reply.stderr)
+        )
+        await self._deliver(reply, stdout, stderr)
+        return CommandResult(self.node, command, reply.exit_code, stdout, stderr, reply.seconds)
 
     @staticmethod
-    async def _deliver(reply: NodeReply, stdout: bytes) -> None:
+    async def _deliver(reply: NodeReply, stdout: bytes = b"", stderr: bytes = b"") -> None:
         await asyncio.sleep(reply.seconds)
         if reply.error:
             name, fields = json.loads(reply.error)
             kind = getattr(errors, name)
             error = kind.__new__(kind, fields["what"])
-            vars(error).update(fields, stdout=stdout)
+            vars(error).update(fields, stdout=stdout, stderr=stderr)
             raise error
 
 

@@ -98,7 +98,7 @@ def nodelist_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
 
 def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`conf-differs`: the node has no corosync.conf, but other nodes do."""
-    if node.conf is None and context.reference_conf is not None and context.summaries:
+    if node.has_no_conf and context.reference_conf is not None and context.summaries:
         fixes = remedies.conf_remedies(context, node)
         copy = remedies.copy_conf(context, node)
         if copy is not None and not context.is_outside_ring(node.name):

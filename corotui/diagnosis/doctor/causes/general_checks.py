@@ -212,6 +212,8 @@ def _affects_node(context: DiagnosisContext, finding: Finding) -> bool:
     named = [node for node in context.nodes if node.name in affected_nodes(finding)]
     if finding.code == _MTU_MISMATCH:
         return any(node.view.hung and not node.is_frozen for node in named)
+    if not all(node.view.is_quorum_known for node in named):
+        return False
     members = {*context.ring.members}  # the other nodes may not have detected the failure yet
     return finding.severity is Severity.ERROR and any(
         node.name not in members or not node.is_running or not members <= {*node.view.members} for node in named

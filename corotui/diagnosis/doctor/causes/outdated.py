@@ -26,7 +26,7 @@ def key_not_loaded(context: DiagnosisContext) -> Iterator[Finding]:
     """
     running = [node for node in context.nodes if node.is_running]
     hashes = {key.sha256 if (key := context.authkey(node)) else "" for node in running}
-    if len(hashes) != 1 or not context.reference_summary.needs_key:
+    if len(hashes) != 1 or "" in hashes or not context.reference_summary.needs_key:
         return
     if all(context.reads_authkey(node.name) and _has_not_read_key(node) for node in running):
         yield Finding(

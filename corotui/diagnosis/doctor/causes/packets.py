@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import combinations, product
 
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
@@ -66,6 +67,9 @@ def link_missing(context: DiagnosisContext) -> Iterator[Finding]:
         if finding.code == LINK_MISSING:
             severity = Severity.ERROR if alone else finding.severity
             yield replace(finding, severity=severity, evidence=(*finding.evidence, *evidence))
+
+
+_LOCAL_CAUSES = (Topic.FIREWALL, Topic.QUEUES, Topic.ROUTES, Topic.ADDRESSES, Topic.NETWORK)
 
 
 def packets_lost(context: DiagnosisContext) -> Iterator[Finding]:
@@ -139,7 +143,10 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
     else:
         local_cause = "No cause was found on the nodes."
         why = f"The packets are probably dropped in the network, by {network_causes}."
-        evidence = (*traffic, *(_no_local_cause(context, node) for node in ends[:4]))
+        if unread := [node.name for node in ends if not node.has_read(*_LOCAL_CAUSES)]:
+            local_cause = f"A cause on {format_list(unread, most=4)} is not ruled out, because a check failed there."
+            why = f"If the node is not the cause, the packets are dropped in the network, by {network_causes}."
+        evidence = (*traffic, *(item for node in ends[:4] for item in _no_local_cause(context, node)))
     return Finding(
         Severity.ERROR,
         "silent-drop",
@@ -153,13 +160,20 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
     )
 
 
-def _no_local_cause(context: DiagnosisContext, node: NodeEvidence) -> Evidence:
-    """Return the evidence that the node itself routes and accepts cluster traffic correctly."""
+def _no_local_cause(context: DiagnosisContext, node: NodeEvidence) -> list[Evidence]:
+    """Return the evidence that the node itself routes and accepts cluster traffic correctly, as far as it was read."""
     interfaces = dict.fromkeys(interface for interface, _ in interfaces_of_links(context, node).values())
-    text = "no local firewall rule or queue drops cluster traffic"
-    if node.ways:
-        text += f", and the routes to the peers use {format_list([*interfaces])}"
-    return Evidence(text, node.name, "ip route get, nft, tc")
+    sources = {}
+    if node.has_read(Topic.FIREWALL):
+        sources["firewall rule"] = "nft"
+    if node.has_read(Topic.QUEUES) and node.queues:
+        sources["queue"] = "tc"
+    clauses = [f"no local {' or '.join(sources)} drops cluster traffic"] if sources else []
+    tools = list(sources.values())
+    if node.ways and interfaces:
+        clauses.append(f"the routes to the peers use {format_list([*interfaces])}")
+        tools.insert(0, "ip route get")
+    return [Evidence(", and ".join(clauses), node.name, ", ".join(tools))] if clauses else []
 
 
 def _find_losses(context: DiagnosisContext, names: Sequence[str]) -> dict[LinkEnds, PingCount]:

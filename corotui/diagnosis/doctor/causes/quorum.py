@@ -22,6 +22,7 @@ from corotui.cluster.finding import (
     Remedy,
     Severity,
 )
+from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.cluster.subject import Part, Subject
@@ -121,7 +122,9 @@ def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     if not context.is_outside_ring(node.name) or is_accounted_for(context, node.name):
         return
     if context.ring.quorate or not node.view.members:
-        lines = (node.journal or node.log)[-6:] or ("the log is empty",)
+        lines = (node.journal or node.log)[-6:]
+        if not lines and node.has_read(Topic.LOGS):
+            lines = ("the log is empty",)
         yield Finding(
             Severity.ERROR,
             UNEXPLAINED,

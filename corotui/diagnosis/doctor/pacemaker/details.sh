@@ -3,9 +3,9 @@
 
 journal() { limit 8 journalctl -q --no-pager -o short-iso "$@"; }
 
-verify() { [ -z "$pacemaker_pids" ] || limit 15 crm_verify --live-check -V 2>&1 | head -n 100; }
+verify() { [ -z "$pacemaker_pids" ] || accepting any limit 15 crm_verify --live-check -V 2>&1 | head -n 100; }
 
-fence_devices() { [ -n "$pacemaker_pids" ] && [ -z "$silent" ] && limit 10 stonith_admin --list "$1"; }
+fence_devices() { [ -n "$pacemaker_pids" ] && [ -z "$silent" ] && answer_of 10 stonith_admin --list "$1"; }
 
 fencer_log() {
     journal_responds || return 125
@@ -24,7 +24,7 @@ failure_log() {
 inactive_dependencies() {
     local links
     # systemctl quotes a name that has a backslash. In this order, the strongest relation to a unit comes first.
-    links=$(limit 3 systemctl show -p Requisite -p BindsTo -p Requires -p Wants -p After -- "$1" |
+    links=$(answer_of 3 systemctl show -p Requisite -p BindsTo -p Requires -p Wants -p After -- "$1" |
         sed 's/"//g; s/\\\\/\\/g' | awk -F = '{ units[$1] = $2 } END {
             split("Requisite BindsTo Requires Wants After", relation, " ")
             for (r = 1; r <= 5; r++) for (i = split(units[relation[r]], name, " "); i; i--)
@@ -93,7 +93,7 @@ read_only() {
     local found device now
     found=$(topmost_mount "$2")
     # The agent resolves symbolic links. That can block on a lost server, so it is tried last.
-    [ -n "$found" ] || found=$(topmost_mount "$(limit 2 readlink -f -- "$2")")
+    [ -n "$found" ] || found=$(topmost_mount "$(accepting 1 limit 2 readlink -f -- "$2")")
     case ${found#* } in "ro "*) echo "${found%% *}" ;; *) return 0 ;; esac
     case $found in *" ro /dev/"*) journal_responds || return 0 ;; *) return 0 ;; esac
     device=$(readlink -f -- "${found#* ro }") now=$(date +%s)
@@ -101,14 +101,14 @@ read_only() {
 }
 
 # lock_file RESOURCE PATH: print the path if the file exists.
-lock_file() { limit 3 ls -d -- "$2" 2>/dev/null; }
+lock_file() { accepting "1 2" limit 3 ls -d -- "$2" 2>/dev/null; }
 
 # active_units UNITS: print "UNIT STATE-AT-BOOT" for each of the units (one per line) that is active.
 active_units() (
     set -f
-    limit 5 systemctl is-active -- $1 | units=$1 awk 'BEGIN { split(ENVIRON["units"], unit, "\n") }
+    accepting "3 4" answer_of 5 systemctl is-active -- $1 | units=$1 awk 'BEGIN { split(ENVIRON["units"], unit, "\n") }
         $0 == "active" { print unit[NR] }' | head -n 50 | while read -r unit; do
-        echo "$unit $(limit 3 systemctl is-enabled -- "$unit")"
+        echo "$unit $(accepting "1 4" answer_of 3 systemctl is-enabled -- "$unit")"
     done
 )
 
@@ -122,9 +122,9 @@ runs_too() { [ -n "$pacemaker_pids" ] && is_running "$1" && echo running; }
 # action, as a probe does. Pacemaker does not learn the result.
 is_running() {
     if [ -n "$2" ]; then
-        case $(limit 5 systemctl is-active -- "$2") in inactive | failed) return 7 ;; esac
+        case $(accepting "3 4" answer_of 5 systemctl is-active -- "$2") in inactive | failed) return 7 ;; esac
     elif [ -n "$pacemaker_pids" ]; then
-        limit 5 crm_resource --force-check --resource "$1" >/dev/null
+        accepting any limit 5 crm_resource --force-check --resource "$1" >/dev/null
     fi
 }
 
@@ -133,7 +133,7 @@ can_write() { case $1/$2/$3 in hacluster/*/??w* | */haclient/?????w* | */*/?????
 
 daemons() {
     local daemon path pid run state
-    limit 5 systemctl show pacemaker -p LoadState -p ActiveState -p SubState -p Result -p ExecMainStatus -p NRestarts \
+    answer_of 5 systemctl show pacemaker -p LoadState -p ActiveState -p SubState -p Result -p ExecMainStatus -p NRestarts \
         -p ConditionResult -p ConditionTimestampMonotonic | sed 's/^/unit /'
     program_version 5 pacemakerd --features | sed -n 's/^Pacemaker \([^ ]*\).*/version \1/p'
     for pid in $pacemaker_pids; do
@@ -146,11 +146,12 @@ daemons() {
         done
     done
     for path in /var/lib/pacemaker/cib /var/lib/pacemaker/pengine /dev/shm; do
-        ! limit 3 df -Pk "$path" | grep -q ' 0 *100% ' || echo "full $path"
+        [ ! -d "$path" ] || ! answer_of 3 df -Pk "$path" | grep -q ' 0 *100% ' || echo "full $path"
     done
     for path in /var/lib/pacemaker/cib /var/lib/pacemaker/cib/cib.xml /var/lib/pacemaker/pengine /dev/shm; do
         [ -e "$path" ] || continue
-        [ -w "$path" ] && can_write $(stat -L -c '%U %G %A' "$path") || echo "unwritable $path"
+        state=$(answer_of 3 stat -L -c '%U %G %A' "$path") || continue
+        [ -w "$path" ] && can_write $state || echo "unwritable $path"
     done
     journal_responds || return 0
     # Only the last run of the service counts. An earlier run may have failed for a reason that is gone.
@@ -161,7 +162,7 @@ daemons() {
         run="_SYSTEMD_INVOCATION_ID=$run"
     else
         # systemd has invocation IDs since version 232.
-        run=$(limit 5 env TZ=UTC systemctl show pacemaker -p ExecMainStartTimestamp | sed 's/.*=//')
+        run=$(export TZ=UTC; limit 5 systemctl show pacemaker -p ExecMainStartTimestamp | sed 's/.*=//')
         run=${run:+$(date -d "$run" '+--since=@%s _SYSTEMD_UNIT=pacemaker.service')}
     fi
     {

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of, parse_int
 from corotui.diagnosis.doctor.causes.placement import exclusive_directory
@@ -24,7 +25,7 @@ from corotui.monitor.pacemaker.unwatched import can_check, is_unwatched
 from corotui.monitor.query import PacemakerQueries, query_pacemaker_and_cib
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, FramedScript, OutputSection, read_script, text_of
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, FramedScript, OutputSection, read_script, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.failure_logs import may_explain
 from corotui.stack.pacemaker.agents import traits_of
@@ -42,6 +43,7 @@ from corotui.stack.replication.query import QUICK_LIMIT, with_replication
 SCRIPT = FramedScript(
     JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor.pacemaker", "details.sh"),
     name="pacemaker-details",
+    topic=Topic.PACEMAKER,
     seconds=45.0,
 )
 
@@ -101,7 +103,7 @@ async def with_pacemaker_evidence(
     }
     scheduler = replace(scheduler, device_reports={name: report for name, report in reports.items() if report})
     if verification := _answers(answers.get(state.asked, {}), requests.get(state.asked, ()), "verify"):
-        scheduler = replace(scheduler, errors=parse_scheduler("", text_of(verification, "")).errors)
+        scheduler = replace(scheduler, errors=parse_scheduler("", text_seen(verification, "")).errors)
 
     def completed(node: NodeEvidence) -> NodeEvidence:
         sections = answers.get(node.name)
@@ -273,7 +275,7 @@ def _lines(text: str) -> tuple[str, ...]:
 def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request]) -> PacemakerHost:
     """Parse the answers about one node's daemons and resources."""
     facts: dict[str, list[str]] = {}
-    for line in _lines(text_of(_answers(sections, requests, "daemons"), "")):
+    for line in _lines(text_seen(_answers(sections, requests, "daemons"), "")):
         key, _, value = line.partition(" ")
         facts.setdefault(key, []).append(value)
     logs = _answers(sections, requests, "failure_log")
@@ -291,7 +293,7 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         unwritable=tuple(facts.get("unwritable", ())),
         suspended=tuple(facts.get("suspended", ())),
         resource_logs={name: tuple(filter(may_explain, _lines(section.text))) for name, section in logs.items()},
-        fencer_log=_lines(text_of(_answers(sections, requests, "fencer_log"), "")),
+        fencer_log=_lines(text_seen(_answers(sections, requests, "fencer_log"), "")),
         dead=tuple(name for name, section in checks.items() if section.exit_code == _NOT_RUNNING),
         checked=tuple(checks),
         active_units={unit: boot for unit, _, boot in (line.partition(" ") for line in units)},

@@ -1,0 +1,119 @@
+"""A tool that fails inside a query is reported, whatever the script does with its exit code."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from corotui.cluster.gap_log import GapLog, noting_gaps
+from corotui.cluster.gaps import FailureKind, Topic, describe_gaps
+from corotui.cluster.model import Node
+from corotui.cluster.reading import Absent, Unread
+from corotui.errors import WorkError
+from corotui.ssh.local import LocalShell
+from corotui.ssh.remote_script import FramedScript, RemoteScript, read_section, read_text, required_text
+from corotui.ssh.tool_reports import basics_check
+
+BEHAVIORS = {
+    FailureKind.FAILED: "echo 'probe: no access' >&2; exit 1",
+    FailureKind.SILENT: "exit 0",
+    FailureKind.TIMED_OUT: "exec sleep 20",
+}
+
+
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+
+    def write(name, body):
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o755)
+
+    return write
+
+
+def local():
+    return LocalShell(Node("node1", "node1"), uses_sudo=False)
+
+
+async def run(body, **options):
+    with noting_gaps(GapLog()) as log:
+        sections = await FramedScript(body, "test", Topic.FIREWALL, **options).run(local())
+    return sections, log.gaps
+
+
+@pytest.mark.parametrize("kind", [*BEHAVIORS, FailureKind.MISSING])
+async def test_failure_in_a_pipeline_makes_only_its_section_unread(install, kind):
+    if kind in BEHAVIORS:
+        install("probe", BEHAVIORS[kind])
+    sections, gaps = await run("rules() { answer_of 1 probe | cat; true; }\nsection rules rules\nsection next echo 1\n")
+    assert isinstance(read_text(sections, "rules"), Unread)
+    assert isinstance(read_section(sections, "rules", str), Unread)
+    assert read_text(sections, "next") == "1"
+    [gap] = gaps
+    assert (gap.node, gap.topic, gap.failure.tool, gap.failure.kind) == ("node1", Topic.FIREWALL, "probe", kind)
+    assert gap.failure.error == ("no access" if kind is FailureKind.FAILED else "")
+
+
+@pytest.mark.parametrize(("codes", "body"), [("3", "exit 3"), ("any", "exit 9"), ("127", None)])
+async def test_accepted_exit_code_is_an_answer(install, codes, body):
+    if body:
+        install("probe", body)
+    sections, gaps = await run(f"section rules accepting {codes} limit 5 probe\n")
+    assert read_section(sections, "rules", str) == Absent()
+    assert not gaps
+
+
+async def test_accepted_code_does_not_outlast_its_call(install):
+    install("probe", "exit 3")
+    sections, _ = await run("section first accepting 3 limit 5 probe\nsection second limit 5 probe\n")
+    assert [bool(section.failures) for section in sections.values()] == [False, True]
+
+
+@pytest.mark.parametrize("kind", [FailureKind.FAILED, FailureKind.SILENT])
+async def test_broken_filter_makes_the_sections_that_call_it_unread(install, kind):
+    install("sed", BEHAVIORS[kind])
+    body = "names() { echo a | sed s/a/b/ | cat; }\nsection names names\nsection other echo 1\n"
+    sections, gaps = await run(body, topics={"names": Topic.NAMES})
+    assert [(gap.topic, gap.failure.tool, gap.failure.kind) for gap in gaps] == [(Topic.NAMES, "sed", kind)]
+    assert read_text(sections, "other") == "1"
+    with pytest.raises(WorkError):
+        required_text(sections, "names", "node1")
+
+
+def test_basics_check_finds_each_form_of_call():
+    check = basics_check("x=$(cut -c 1)\n! grep a || { LC_ALL=C sed p; }\nf() { g | tac; }\necho head\n")
+    assert [call.split()[0] for call in check.split("'")[1::2]] == ["cut", "grep", "sed", "tac"]
+
+
+async def test_sections_after_the_scripts_timeout_are_gaps():
+    body = "section first echo 1\nsleep 20\nsection clock echo 2\n"
+    sections, gaps = await run(body, topics={"clock": Topic.CLOCK}, seconds=1.5)
+    assert read_text(sections, "first") == "1"
+    assert isinstance(read_text(sections, "clock"), Unread)
+    assert Topic.CLOCK in {gap.topic for gap in gaps}
+
+
+async def test_section_that_the_script_skips_is_empty():
+    sections, gaps = await run("section first echo 1\n", topics={"clock": Topic.CLOCK})
+    assert read_text(sections, "clock") == ""
+    assert not gaps
+
+
+async def test_error_line_has_no_password(install):
+    install("probe", "echo 'login with password=Example999 failed' >&2; exit 1")
+    _, gaps = await run("section rules limit 5 probe\n")
+    assert "Example999" not in "".join(describe_gaps(gaps, with_errors=True))
+
+
+async def test_later_answer_closes_the_gap(install):
+    script = RemoteScript("limit 5 probe\n", name="probe")
+    with noting_gaps(GapLog()) as log:
+        install("probe", BEHAVIORS[FailureKind.FAILED])
+        result = await script.query(local(), Topic.LOGS)
+        assert log.gaps == result.gaps != ()
+        assert result.output.stderr == b"probe: no access\n"
+        install("probe", "echo fine")
+        await script.query(local(), Topic.LOGS)
+    assert not log.gaps
