@@ -1,0 +1,47 @@
+"""The exceptions from the sweep's rules. A program that is not listed here is held to all of them."""
+
+from __future__ import annotations
+
+LOGIN = frozenset({"env", "sh", "timeout"})
+"""Every command starts with these. If one is broken, the node cannot be queried, and cannot say why."""
+NOT_SWEPT = frozenset({"sh"})
+OPTIONAL = frozenset(
+    {
+        *("nft", "iptables", "iptables-save", "ip6tables-save", "ufw", "firewall-cmd"),
+        *("timedatectl", "chronyc", "lldpctl", "dpkg-query", "rpm", "tc", "hostname", "unshare"),
+    }
+)
+"""Programs that a node need not have."""
+MAY_FAIL = frozenset({"chronyc", "dpkg", "hostname", "id", "last", "readlink", "rm", "unshare"})
+"""Programs that also fail in normal use, or that a script can do without. Their failure need not be named."""
+SHOW_THE_STATE = LOGIN | {"corosync-quorumtool", "corosync-cmapctl", "crm_mon"}
+"""Without these, a cluster is not known to be healthy."""
+PROTECTING = SHOW_THE_STATE | {
+    *("cibadmin", "crm_node", "crm_simulate", "systemctl", "sqlite3", "corosync", "ip"),
+    *("apt-cache", "dpkg-query", "cut"),  # the versions of an upgrade
+    *("certutil", "corosync-qnetd-tool"),  # whether another cluster uses the name on the qnetd host
+    *("date", "head", "sha256sum", "stat", "tr"),  # corosync.conf, the authkey, and the daemon that has loaded them
+    *("cat", "grep", "mktemp", "sed"),  # the simulation of Pacemaker
+}
+"""Programs whose answers protect data or quorum in a change."""
+ABOUT_THE_TOOL = frozenset(
+    {
+        "tool-hung",
+        "pacemaker-unknown",
+        "unknown",
+        "quorum-unknown",
+        "not-read",
+        "replication-unknown",
+        "addresses-unread",
+        "review-incomplete",
+        "corosync-broken",
+    }
+)
+"""The codes of findings and reasons that only say that something is not known."""
+SOURCES = {
+    "nft": ("no local firewall rule",),
+    "tc": ("or queue drops",),
+    "sha256sum": ("wrong authkey",),
+    "ip": ("missing address",),
+}
+"""What only each program can rule out."""

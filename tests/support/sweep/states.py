@@ -1,0 +1,121 @@
+"""The clusters of the sweep, their states, and the commands that are tried in each."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass
+
+from corotui.practice import PracticeCluster, Shape, inject
+from tests.support.nodes.cli_runner import corotui, wait_until_healthy
+from tests.support.nodes.pacemaker import running_resources
+from tests.support.nodes.pmxcfs import proxmox_files
+from tests.support.nodes.postgresql import Database
+from tests.support.nodes.ring_setup import inside
+
+READING = ("status DIR --json", "doctor DIR --json", "why DIR --json", "review DIR --json")
+_SETTLING = 15.0  # seconds for the membership and Pacemaker after a fault
+_ALL = ("node1", "node2", "node3")
+
+Staging = Callable[[PracticeCluster], AbstractContextManager[object]]
+
+
+@dataclass(frozen=True)
+class State:
+    shape: Shape
+    stage: Staging
+    changes: tuple[str, ...] = ()
+    """The commands whose plans are swept. The plan of each fix that the doctor offers is added."""
+    node: str = "node3"
+    """Where a program is broken, if not on all nodes."""
+    reading: tuple[str, ...] = READING
+
+    @property
+    def commands(self) -> tuple[str, ...]:
+        return (*self.reading, *(f"{line} --dry-run --json" for line in self.changes))
+
+
+def form(practice: PracticeCluster) -> None:
+    done = corotui("apply", practice.directory, "--yes")
+    assert done.returncode == 0, done.stderr
+    wait_until_healthy(practice.directory)
+
+
+@contextmanager
+def _healthy(practice: PracticeCluster) -> Iterator[None]:
+    running_resources(practice, "node1", _ALL)
+    yield
+
+
+def _faults(*faults: str, then: str = "") -> Staging:
+    """Each fault has the form NAME:NODE."""
+
+    @contextmanager
+    def stage(practice: PracticeCluster) -> Iterator[None]:
+        for fault in faults:
+            inject(*fault.split(":"), name=practice.name)
+        time.sleep(_SETTLING)
+        if then:
+            inside(practice, "node1", then)
+        yield
+
+    return stage
+
+
+@contextmanager
+def _database(practice: PracticeCluster) -> Iterator[None]:
+    Database(practice).wait_until_ready()
+    yield
+
+
+@contextmanager
+def _standbys_lost(practice: PracticeCluster) -> Iterator[None]:
+    Database(practice).wait_until_ready()
+    with _faults("node-off:node1", "node-off:node2")(practice):
+        time.sleep(_SETTLING)
+        yield
+
+
+@contextmanager
+def _proxmox(practice: PracticeCluster) -> Iterator[None]:
+    with proxmox_files(practice), _faults("daemon-stopped:node3")(practice):
+        yield
+
+
+_PLAIN = Shape(installed=True, user="root")
+_PACEMAKER = Shape(pacemaker=True, user="root")
+_POSTGRESQL = Shape(postgresql=True, user="root")
+_DOCTOR = READING[1:2]
+
+MONITOR = "monitor"
+STATES = {
+    "healthy": State(
+        Shape(links=2, pacemaker=True, qnetd=True, user="root"),
+        _healthy,
+        (
+            "link remove DIR 1",
+            "restart DIR --together",
+            "stop DIR node1",
+            "key rotate DIR",
+            "member remove DIR node1",
+            "upgrade DIR",
+            "qdevice add DIR QNETD",
+            "standby DIR node1",
+            "reboot DIR node1",
+            "failover-test DIR --case isolate",
+            "fencing remove DIR power --disable-fencing",
+        ),
+        node="node1",
+    ),
+    "database": State(_POSTGRESQL, _database, ("move DIR pgsqld node2", "stop DIR node1 node2"), node="node1"),
+    "firewall": State(_PLAIN, _faults("host-firewall:node3"), ("stop DIR node1", "member remove DIR node3 --dead")),
+    "network": State(_PLAIN, _faults("security-group:node3"), reading=_DOCTOR),
+    "authkey": State(_PLAIN, _faults("authkey-differs:node3"), reading=_DOCTOR),
+    "crashed": State(_PLAIN, _faults("daemon-crashed:node3"), ("start DIR node3",), reading=READING[:3]),
+    "resource": State(_PACEMAKER, _faults("resource-fails:node1"), ("cleanup DIR",), node="node1", reading=READING[:2]),
+    "unfenced": State(_PACEMAKER, _faults("fencing-fails:node3"), node="node1", reading=READING[:3]),
+    "no-quorum": State(_POSTGRESQL, _standbys_lost, ("member remove DIR node1 node2 --dead",), reading=READING[:2]),
+    "proxmox": State(_PLAIN, _proxmox, ("start DIR node3", "stop DIR node1"), reading=READING[:2]),
+    MONITOR: State(_PLAIN, nullcontext, reading=()),
+}
