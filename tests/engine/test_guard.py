@@ -15,6 +15,7 @@ from corotui.errors import RefusedError
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.scenario import Scenario
+from tests.support.ring_outputs import ring_with_unread
 from tests.support.rollout.quorum_views import healthy, ring_with, view
 from tests.support.rollout.reboot_runs import guard_with
 
@@ -194,6 +195,10 @@ def test_stop_of_corosync_that_costs_quorum_must_be_accepted(accepted, needs_quo
     ring = replace(healthy(("a", "b")), quorate=is_quorate)
     obstacle = guard_with(*accepted).check_corosync_stop(ring, ["a"], needs_quorum=needs_quorum)
     assert (not obstacle) is expected
+
+
+def test_stop_of_corosync_is_refused_if_quorum_was_not_read():
+    assert guard_with().check_corosync_stop(ring_with_unread("node1", "node2", "node3"), ["node1"], needs_quorum=False)
 
 
 def test_stop_of_corosync_that_keeps_quorum_passes():

@@ -74,6 +74,12 @@ class RecordedNode(FakeShell):
         self.routes = ""
         """The output of `ip` for neighbors and for the route to each cluster address. None simulates a timeout."""
         self.scripts: list[str] = []
+        self._failed: dict[str, str] = {}
+
+    def fail(self, section: str, tool: str) -> None:
+        """Let a tool fail in a section of the facts script."""
+        self.facts[section] = ""
+        self._failed[section] = tool
 
     def _answer(self, request: Request) -> Reply:
         if self.error is not None:
@@ -118,7 +124,9 @@ class RecordedNode(FakeShell):
             text = "".join(
                 f"{mark} begin {name}\n{body}\n{mark} end {name} {code}\n" for name, (code, body) in sections.items()
             )
-        return Reply(text.encode("latin-1", "replace"))
+        failed = self._failed if which == "facts" else {}
+        reports = "".join(f"\n{mark} failed {tool} 1 {section}\n" for section, tool in failed.items())
+        return Reply(text.encode("latin-1", "replace"), stderr=reports.encode())
 
     @staticmethod
     def _which(command: str, script: str) -> tuple[str, str]:

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from pathlib import Path
 
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.errors import CorotuiError
-from corotui.monitor.model import LinkView, NodeView
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import LinkView, NodeView, Ring
 from corotui.monitor.node_report import ERROR_TEXTS
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
@@ -90,3 +94,15 @@ def node_view(
         error_reason=next((reason for reason, text in ERROR_TEXTS.items() if text == error), None),
         token_losses=token_losses,
     )
+
+
+def ring_with_unread(*unread: str) -> Ring:
+    """Return a healthy cluster of three nodes, on some of which corosync-quorumtool fails."""
+    views = []
+    for name in NAMES.values():
+        view = node_view(name)
+        if name in unread:
+            gap = QueryGap(name, Topic.QUORUM, ToolFailure("corosync-quorumtool", FailureKind.FAILED, 1))
+            view = replace(view, ring_id="", quorate=False, total_votes=None, quorum=None, gaps=(gap,))
+        views.append(view)
+    return merge_views(views, ExpectedRing(tuple(NAMES.values())))

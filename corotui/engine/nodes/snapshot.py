@@ -64,7 +64,7 @@ key_file() {
 # The existing directories above a key that is not beside corosync.conf, innermost first.
 key_directories() {
   [ "${key%/*}" != "${conf%/*}" ] || return 0
-  d=$(readlink -m "${key%/*}/") || return 0
+  d=$(answer_of 5 readlink -m "${key%/*}/") || return
   while :; do
     [ ! -d "$d" ] || stat -c 'dir %f %u %g %n' "$d"
     [ "$d" != / ] || break
@@ -196,7 +196,7 @@ _REQUIRED_SECTIONS = ("sums", "missing", "key", "conf", "conf-stat", "service", 
 
 def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
     """Raise WorkError if a required section of the snapshot script's output is missing or incomplete."""
-    for name in _REQUIRED_SECTIONS:
+    for name in (*_REQUIRED_SECTIONS, "key-directories"):
         if sections.get(name, MISSING_SECTION).failures:
             required_text(sections, name, node)
     missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_complete]

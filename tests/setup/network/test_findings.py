@@ -6,8 +6,12 @@ from dataclasses import replace
 from typing import Any
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
+from corotui.cluster.model import Install
 from corotui.setup.network.findings import findings
 from corotui.stack.facts.model import Interface, NodeFacts
+from corotui.workflow.findings import collect_findings
+from corotui.workflow.state import Step
 from tests.support.facts_builder import facts, interface, ips
 
 
@@ -19,6 +23,15 @@ def node(number: int, *extra: Interface, **changes: Any) -> NodeFacts:
 
 def found(*nodes: NodeFacts) -> tuple[Finding, ...]:
     return findings({item.node: item for item in nodes})
+
+
+def test_unread_addresses_are_not_reported_as_missing() -> None:
+    gap = QueryGap("node2", Topic.ADDRESSES, ToolFailure("ip", FailureKind.FAILED, 1))
+    nodes = {"node1": node(1), "node2": node(2, interfaces=(), gaps=(gap,))}
+    errors = [
+        item for item in collect_findings(nodes, Install(), None)[Step.NETWORK] if item.severity is Severity.ERROR
+    ]
+    assert [(item.code, item.node) for item in errors] == [("addresses-unread", "node2")]
 
 
 def codes(*nodes: NodeFacts) -> list[str]:

@@ -78,6 +78,15 @@ def _standbys_lost(practice: PracticeCluster) -> Iterator[None]:
 
 
 @contextmanager
+def _quorum_device(practice: PracticeCluster) -> Iterator[None]:
+    host = f"root@{practice.qnetd.host}"
+    done = corotui("qdevice", "add", practice.directory, host, "--yes", "--allow-quorum-loss")
+    assert done.returncode == 0, done.stderr
+    with _faults("qdevice-stopped:node2")(practice):
+        yield
+
+
+@contextmanager
 def _proxmox(practice: PracticeCluster) -> Iterator[None]:
     with proxmox_files(practice), _faults("daemon-stopped:node3")(practice):
         yield
@@ -116,6 +125,13 @@ STATES = {
     "resource": State(_PACEMAKER, _faults("resource-fails:node1"), ("cleanup DIR",), node="node1", reading=READING[:2]),
     "unfenced": State(_PACEMAKER, _faults("fencing-fails:node3"), node="node1", reading=READING[:3]),
     "no-quorum": State(_POSTGRESQL, _standbys_lost, ("member remove DIR node1 node2 --dead",), reading=READING[:2]),
+    "qdevice": State(
+        Shape(2, installed=True, qnetd=True, user="root"),
+        _quorum_device,
+        ("qdevice remove DIR", "stop DIR node1"),
+        node="node2",
+        reading=READING[:2],
+    ),
     "proxmox": State(_PLAIN, _proxmox, ("start DIR node3", "stop DIR node1"), reading=READING[:2]),
     MONITOR: State(_PLAIN, nullcontext, reading=()),
 }

@@ -1,0 +1,27 @@
+"""A quorum that was not read is neither a quorum that is lost, nor one that a change may give up."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.engine.predict.votes import quorum_during_stops
+from corotui.monitor.health import HealthKind, cluster_health
+from tests.support.ring_outputs import ring_with_unread
+
+NAMES = ("node1", "node2", "node3")
+
+
+def test_another_member_answers_for_the_partition():
+    ring = ring_with_unread("node1", "node3")
+    assert (ring.healthy, ring.findings, cluster_health(ring).problems) == (True, (), ())
+
+
+def test_quorum_is_unknown_if_no_member_has_reported_it():
+    ring = ring_with_unread(*NAMES)
+    assert [problem.kind for problem in cluster_health(ring).problems] == [HealthKind.QUORUM_UNKNOWN]
+
+
+@pytest.mark.parametrize(("stopped", "is_lost"), [(["node1"], False), (["node1", "node2"], True)])
+def test_stop_of_a_majority_still_loses_quorum(stopped, is_lost):
+    impact = quorum_during_stops(ring_with_unread(*NAMES), [stopped], is_quorate_after=not is_lost)
+    assert impact.is_lost is is_lost
