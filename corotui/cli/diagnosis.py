@@ -16,7 +16,6 @@ from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
     PROBLEMS_ENDED,
-    TOOL_HUNG,
     UNEXPLAINED,
     Finding,
     Remedy,
@@ -74,7 +73,7 @@ def print_diagnosis(
         {"healthy": is_healthy, "health": health, **counts, **lead, "findings": findings, "limits": list(limits)}
     )
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
-    gaps = out.gap_lines(with_timeouts=not any(finding.code == TOOL_HUNG for finding in findings))
+    gaps = out.gap_lines()
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
     if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
         out.data(Prose(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}."))

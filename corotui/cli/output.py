@@ -25,7 +25,7 @@ from corotui.cluster import events
 from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.cluster.gap_log import GapLog
-from corotui.cluster.gaps import FailureKind, describe_gaps
+from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
@@ -101,11 +101,10 @@ class Output:
         if not self.json:
             self._write_data(self._prepare(line, sys.stdout))
 
-    def gap_lines(self, *, with_timeouts: bool = True) -> list[str]:
+    def gap_lines(self) -> list[str]:
         """Return the lines that name what was not checked. The caller must print them."""
         self.has_named_gaps = True
-        gaps = [gap for gap in self.gap_log.gaps if with_timeouts or gap.failure.kind is not FailureKind.TIMED_OUT]
-        return [Prose(line) for line in describe_gaps(gaps, with_errors=self.verbose)]
+        return [Prose(line) for line in describe_gaps(self.gap_log.gaps, with_errors=self.verbose)]
 
     def lines(self, *groups: Sequence[str]) -> None:
         """Write groups of result lines, separated by empty lines."""

@@ -41,6 +41,7 @@ class Topic(StrEnum):
     VERSION = "version"
     PACKAGES = "packages"
     FILES = "files"
+    COMPARISON = "comparison"
     CHANGES = "changes"
     SYSTEM = "system"
 
@@ -71,7 +72,8 @@ _PHRASES = {
     Topic.CLOCK: "the clock",
     Topic.VERSION: "the installed version",
     Topic.PACKAGES: "the packages",
-    Topic.FILES: "the files",
+    Topic.FILES: "the cluster's files",
+    Topic.COMPARISON: "the comparison with the other nodes",
     Topic.CHANGES: "the record of changes",
     Topic.SYSTEM: "the system's details",
 }

@@ -427,7 +427,9 @@ def _without_quorum(
             manual = f"Power them on, or repair their network. If they are off and will never return, run `{removal}`."
         if any(view.name in unheard and not view.is_quorum_known for view in views):
             what = f"Quorum is unknown, because it was not read on {joined(unheard)}."
-            return Finding(Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, certain=False)
+            manual = "Run `corosync-quorumtool -s` there as root to see the reason."
+            repair = Remedy(f"repair corosync-quorumtool on {unheard[0]}", unheard[0], manual=manual)
+            return Finding(Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, remedies=(repair,), certain=False)
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,

@@ -145,7 +145,7 @@ def _tool_gaps(report: NodeReport) -> Iterator[QueryGap]:
         if _is_daemons_error(section.text):
             continue
         kind = _TOOL_FAILURES.get(section.exit_code, FailureKind.FAILED)
-        error = error_line(section.text, tool)
+        error = "" if kind is FailureKind.TIMED_OUT else error_line(section.text, tool)
         if error:
             kind = FailureKind.FAILED
         yield QueryGap(report.node, topic, ToolFailure(tool, kind, section.exit_code, error))

@@ -189,6 +189,7 @@ async def _query_first(
     started: PacemakerQueries | None,
 ) -> tuple[Pacemaker | None, CibCopy | None]:
     found: Pacemaker | None = None
+    without_cib: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):
         try:
             if started and view.name in started:
@@ -198,9 +199,14 @@ async def _query_first(
         except CorotuiError:
             state = Pacemaker(PacemakerStatus.UNKNOWN, view.name, time.time(), query_problem=QueryProblem.NO_RESPONSE)
             cib = None
+        if state is not None and state.cib_problem is QueryProblem.NO_RESPONSE and view.name in ring.members:
+            without_cib = without_cib or state  # another member has the same CIB
+            continue
+        if without_cib is not None and (state is None or state.is_unread or view.name not in ring.members):
+            continue
         if state is not None and state.standing in (PacemakerStatus.KNOWN, PacemakerStatus.STARTING):
             return state, cib
         # A stopped Pacemaker on one node does not show that it is stopped on a node that could not be read.
         if found is None or found.standing is not PacemakerStatus.UNKNOWN:
             found = state or found
-    return found, None
+    return without_cib or found, None

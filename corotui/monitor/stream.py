@@ -82,8 +82,8 @@ async def pushed_reports(
     The generator ends if the node cannot push changes: immediately with 1.4 or with a broken tool, or later if the
     script exits. Raises the errors of `Shell.session` and `Shell.run`, and NodeUnreachableError if the heartbeats stop.
     """
-    if not has_read(first.gaps, Topic.QUORUM, Topic.SETTINGS):
-        return  # the same tools would follow the changes, and would miss them silently
+    if not _can_follow(first):
+        return
     with suppress(CommandError):  # the script has ended on the node
         async with shell.session(start_command(), privileged=True) as session:
             await session.write_line(node_part())
@@ -96,12 +96,19 @@ async def pushed_reports(
             stream = _NodeStream(first, on_pacemaker, on_log)
             tasks = [asyncio.create_task(stream.listen(session)), asyncio.create_task(stream.fetch_on_change(shell))]
             try:
-                while True:
-                    yield await stream.next_report()
+                report = first
+                while _can_follow(report):
+                    report = await stream.next_report()
+                    yield report
             finally:
                 for task in tasks:
                     task.cancel()
                 await asyncio.wait(tasks)
+
+
+def _can_follow(report: NodeReport) -> bool:
+    """False if a tool has failed that would have to signal the next change, or whose statistics the signals update."""
+    return has_read(report.gaps, Topic.QUORUM, Topic.SETTINGS, Topic.LINKS)
 
 
 def parse_load(text: str) -> NodeLoad | None:

@@ -33,7 +33,10 @@ from corotui.patterns import regex
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE, CommandResult, Shell
 from corotui.ssh.tool_reports import OPEN_REPORTS, basics_check, parse_failures, without_reports
 
-CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
+CHECK_SH = (
+    "Test `timeout 5 sh -c 'echo ok'` as root on the node. The usual cause is a login shell that prints output or "
+    "replaces sh."
+)
 """The advice shown when a script on a node does not produce the expected output."""
 CONF_SECTION = "conf"
 """The name of the output section that is decoded as latin-1, which preserves a file byte for byte.

@@ -7,6 +7,7 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.model import Cluster
 from corotui.conf import edit
 from corotui.conf.check import refusals
@@ -32,11 +33,17 @@ def links_of_conf(
         network = _network_of(path.ends)
         known = next((link for link in proposals if link.network == network), None)
         if known is None or {end.address for end in known.endpoints} != {end.address for end in path.ends}:
-            gone = [f"{end.node} does not have the address {end.address}" for end in path.ends if not end.interface]
+            gone = [_describe_gone(end.node, end.address, facts) for end in path.ends if not end.interface]
             missing = tuple(facts.keys() - {end.node for end in path.ends})
             known = LinkProposal(network, path.ends, missing, usable=not gone, reason="; ".join(gone))
         links[path.link] = known
     return links
+
+
+def _describe_gone(node: str, address: IpAddress, facts: Mapping[str, NodeFacts]) -> str:
+    if node in facts and not facts[node].has_read(Topic.ADDRESSES):
+        return f"the addresses of {node} were not read"
+    return f"{node} does not have the address {address}"
 
 
 def _network_of(ends: Sequence[Endpoint]) -> IpNetwork:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
+from corotui.monitor import query
 from corotui.monitor.event_kinds import EventKind
 from corotui.monitor.health import HealthKind, HealthProblem, ring_document
 from corotui.monitor.model import NodeView, Ring
@@ -18,7 +19,7 @@ from corotui.monitor.resource_events import ResourceTracker
 from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.query import parse_pacemaker
-from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.stack.pacemaker.status_xml import parse_status
 from tests.support.changing_rings import GONE, between, healthy_ring, without_node3
 
@@ -273,3 +274,19 @@ def test_hold_on_a_returned_node_starts_a_diagnosis(constraint: str, node: str, 
     assert ("repair-hold" in [finding.code for finding in ring.findings]) is is_reported
     assert (HealthProblem(HealthKind.INSTANCE_MISSING, "db", node) in symptoms_of(ring)) is is_reported
     assert (HealthKind.INSTANCE_MISSING in [trouble.kind for trouble in make_overview(ring).troubles]) is is_reported
+
+
+@pytest.mark.parametrize(("broken", "asked"), [(["node1"], "node2"), (NAMES, "node1")])
+async def test_next_member_is_queried_if_the_cib_was_not_read(monkeypatch, broken, asked) -> None:
+    async def fetch(name, _):
+        problem = QueryProblem.NO_RESPONSE if name in broken else None
+        return Pacemaker(PacemakerStatus.KNOWN, name, cib_problem=problem), None
+
+    async def shell(name):
+        return name
+
+    monkeypatch.setattr(query, "fetch_state_and_cib", fetch)
+    ring = healthy_ring()
+    ring = replace(ring, nodes=tuple(replace(view, has_pacemaker=True) for view in ring.nodes))
+    state, _ = await query.query_pacemaker_and_cib(ring, shell)
+    assert state.asked == asked

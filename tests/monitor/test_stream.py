@@ -62,7 +62,7 @@ FOLLOWS_UNTIL_ENDED = 'case $* in *-t*) exec tail -f /dev/null "$NEWS.cmap" ;; *
 
 def write_tool(quorum_pipe: Path, name: str, text: str) -> None:
     """Create a fake tool next to the pipe, and a fake grep that always finds the daemon's socket."""
-    for tool, script in {name: text, "grep": "exit 0"}.items():
+    for tool, script in {name: text, "grep": 'case $* in *@cmap*) ;; *) exec /bin/grep "$@" ;; esac'}.items():
         (quorum_pipe.parent / tool).write_text(f"#!/bin/sh\n{script}\n")
         (quorum_pipe.parent / tool).chmod(0o755)
 
@@ -392,3 +392,17 @@ async def test_follow_logs_yields_new_lines_and_cleans_up(tmp_path: Path, monkey
         names.append("node2")
         assert (await anext(lines)).node == "node2", "a new node is followed too"
     await wait_until_gone(str(journal))
+
+
+async def test_stream_ends_after_a_report_whose_tool_has_failed(quorum_pipe, monkeypatch) -> None:
+    """No signal would follow the repair, so the node must be polled."""
+    sections = {**sections_317(), "cmap": OutputSection("", 1), "stats": OutputSection("", 1)}
+
+    async def fetch(shell: Shell, purpose: Purpose) -> NodeReport:
+        return parse_report(shell.node, sections, 1.0)
+
+    monkeypatch.setattr(stream, "fetch_report", fetch)
+    async with reports() as updates:
+        received = [report async for report in updates]
+    assert received[-1].gaps
+    await wait_until_gone(str(quorum_pipe))

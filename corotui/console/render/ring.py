@@ -221,7 +221,8 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
     elif node.rejects_clients:
         text = node.error
     elif not node.quorate:
-        text = f"no quorum; members: {joined(node.members) or 'none'}"
+        quorum = "no quorum" if node.is_quorum_known else "quorum unknown"
+        text = f"{quorum}; members: {joined(node.members) or 'none'}"
     elif ring.members and set(node.members) != set(ring.members):
         state = "needs"
         text = f"reports different members: {joined(node.members)}"

@@ -29,7 +29,7 @@ SCRIPT = FramedScript(
     JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor", "survey.sh"),
     name="survey",
     topic=Topic.LOGS,
-    topics={"profile": Topic.FILES},
+    topics={"profile": Topic.COMPARISON},
     seconds=20.0,
 )
 _QUERY = "the query of files and packages"

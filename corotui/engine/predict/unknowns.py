@@ -52,7 +52,7 @@ def find_unknowns(
             silent.append(name)
     if silent:
         names = format_list(silent, most=MAX_NAMES)
-        yield unknown_impact(f"corosync does not answer queries on {names}", "Run `corotui doctor` to find the reason.")
+        yield unknown_impact(f"the query of corosync has failed on {names}", "Run `corotui doctor` to find the reason.")
 
     if ring is not None:
         yield from _ring_unknowns(ring, snapshots, transition.members, killed)

@@ -164,7 +164,7 @@ def _outside_condition(ring: Ring, view: NodeView) -> NodeCondition:
     """Return the condition of a node that is not a member of the quorate partition."""
     has_own_partition = view.is_responding and bool(view.members) and set(view.members).isdisjoint(ring.members)
     if not ring.quorate:
-        return NodeCondition.NO_QUORUM if has_own_partition else NodeCondition.UNKNOWN
+        return NodeCondition.NO_QUORUM if has_own_partition and view.is_quorum_known else NodeCondition.UNKNOWN
     return NodeCondition.SEPARATE if has_own_partition and view.quorate else NodeCondition.LOST
 
 

@@ -122,7 +122,9 @@ def describe_margin(stability: Stability) -> str:
         return _describe_wait(wait, stability.longest_wait_seconds, wait.timeout or timers.timeout)
     if not stability.observed:
         return ""
-    if timers.resolution is None or timers.timeout is None:
+    if timers.timeout is None:
+        return "The token margin is unknown, because corosync's timeout was not read."
+    if timers.resolution is None:
         return "The token margin is unknown, because this corosync does not log late tokens."
     limit = format_timer(timers.resolution)
     return f"The token margin is enough: no wait reached {limit}, and the timeout is {format_timer(timers.timeout)}."

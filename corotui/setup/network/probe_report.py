@@ -206,7 +206,9 @@ def remedies_for(cause: Cause, paths: Sequence[ProbePath], facts: Mapping[str, N
     others = [end for end in ends if end.node != cause.node]
     match cause.symptom:
         case Symptom.ADDRESS_GONE:
-            listed = ", ".join(f"{end.address} on {end.interface}" for end in own)
+            listed = ", ".join(
+                f"{end.address} on {end.interface}" if end.interface else str(end.address) for end in own
+            )
             hint = "Check how the address is assigned: DHCP lease, virtual IP, or the order of services at boot."
             yield Remedy(f"restore the address of {cause.node} ({listed})", manual=hint)
         case Symptom.INTERFACE_DOWN:

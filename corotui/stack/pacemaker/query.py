@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from corotui.cluster.events import Purpose
-from corotui.cluster.gaps import Topic
+from corotui.cluster.gaps import FailureKind, Topic
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
 from corotui.error_lines import error_summary
@@ -162,7 +162,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float, cib: CibC
     if status is None:
         problem = _query_problem(tools, sections.get("status", MISSING_SECTION))
         if problem is not None:
-            error = _error_of(sections.get("error", MISSING_SECTION)) if problem is QueryProblem.NO_RESPONSE else ""
+            error = _error_of(sections) if problem is QueryProblem.NO_RESPONSE else ""
             return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, tool=tool, query_problem=problem, query_error=error)
         standing = PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED
         return Pacemaker(standing, taken_at=now, tool=tool)
@@ -184,7 +184,12 @@ def _query_problem(tools: Collection[str], output: OutputSection) -> QueryProble
     return None
 
 
-def _error_of(output: OutputSection) -> str:
+def _error_of(sections: Mapping[str, OutputSection]) -> str:
+    """Return why crm_mon has failed, or "" if it may only be waiting for Pacemaker."""
+    for failure in sections.get("status", MISSING_SECTION).failures:
+        if failure.kind in (FailureKind.SILENT, FailureKind.MISSING):
+            return failure.clause
+    output = sections.get("error", MISSING_SECTION)
     if not output.is_complete or output.exit_code == 0:
         return ""
     return one_line(error_summary(output.text))

@@ -14,10 +14,10 @@ OPTIONAL = frozenset(
 """Programs that a node need not have."""
 MAY_FAIL = frozenset({"chronyc", "dpkg", "hostname", "id", "last", "readlink", "rm", "unshare"})
 """Programs that also fail in normal use, or that a script can do without. Their failure need not be named."""
-SHOW_THE_STATE = LOGIN | {"corosync-quorumtool", "corosync-cmapctl", "crm_mon"}
+SHOW_THE_STATE = LOGIN | {"corosync-quorumtool", "crm_mon"}
 """Without these, a cluster is not known to be healthy."""
 PROTECTING = SHOW_THE_STATE | {
-    *("cibadmin", "crm_node", "crm_simulate", "systemctl", "sqlite3", "corosync", "ip"),
+    *("cibadmin", "crm_node", "crm_simulate", "systemctl", "sqlite3", "corosync", "corosync-cmapctl", "ip"),
     *("apt-cache", "dpkg-query", "cut"),  # the versions of an upgrade
     *("certutil", "corosync-qnetd-tool"),  # whether another cluster uses the name on the qnetd host
     *("date", "head", "sha256sum", "stat", "tr"),  # corosync.conf, the authkey, and the daemon that has loaded them
