@@ -64,6 +64,9 @@ start|restart)
   cp "$ROOT/etc/corosync/corosync.conf" "$ROOT/running"
   daemon 7 corosync ;;
 stop) rm -rf "$ROOT/running" "$ROOT/proc" ;;
+is-active)
+  [ "$2" = corosync ] && [ -e "$ROOT/running" ] || { echo inactive; exit 3; }
+  echo active ;;
 show)
   echo LoadState=loaded
   if [ -e "$ROOT/running" ]; then echo ActiveState=active; else echo ActiveState=inactive; fi
