@@ -384,7 +384,7 @@ async def test_fix_does_not_start_pacemaker_without_corosync(running: Machines) 
 
 
 async def test_fix_starts_only_the_quorum_device(running: Machines) -> None:
-    running["node2"].install("systemctl", 'echo "$*" >> "$ROOT/systemctl.log"')
+    running["node2"].replace_systemctl('echo "$*" >> "$ROOT/systemctl.log"')
     assert (await fixed(workflow_on(running), findings_of(start_device("node2")))).status is RolloutStatus.DONE
     assert "start corosync-qdevice" in running["node2"].log.splitlines()
     assert commands(running["node2"]) == []

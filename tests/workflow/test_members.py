@@ -90,7 +90,7 @@ async def test_removal_works_with_empty_state_database(ring: Workflow, directory
 
 async def test_failed_removal_restores_directory_files(ring: Workflow, directory: Directory, machines) -> None:
     before = read_files(directory)
-    (machines["node3"].root / "bin" / "systemctl").write_text("#!/bin/sh\n[ $1 = disable ] && exit 1\nexit 0\n")
+    machines["node3"].replace_systemctl("[ $1 = disable ] && exit 1\nexit 0")
     (machines["node3"].root / "proc" / "7" / "comm").write_text("other\n")
     ring.members.propose_removal("node3")
     with pytest.raises(Exception, match="node3"):

@@ -467,10 +467,11 @@ async def test_doctor_and_remedies_use_current_conf_from_directory(
 
 async def test_failed_fix_lists_nodes_that_were_skipped(workflow: Workflow) -> None:
     restarts = [Remedy(f"restart {name}", name, ("false",), risk=Risk.NODE) for name in NAMES]
-    with pytest.raises(WorkError):
+    with pytest.raises(WorkError) as raised:
         await fixed(workflow, [replace(finding("already-running"), node=None, remedies=tuple(restarts))])
     assert workflow.state.error.startswith("node1: ")
-    assert "node2 and node3" in workflow.state.error
+    assert [result.node for result in raised.value.results if result.skipped] == ["node2", "node3"]
+    assert all(name in workflow.state.error for name in NAMES)
 
 
 async def test_nodes_stay_locked_across_all_remedies(workflow: Workflow, machines: dict[str, Machine]) -> None:

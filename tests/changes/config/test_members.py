@@ -24,6 +24,7 @@ from corotui.changes.config.plan.planner import make_plan, plan_rollout
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
+from corotui.diagnosis.resets.model import NodeStack, ProxmoxHa
 from corotui.directory.directory import Directory
 from corotui.engine.approve.refusal import Override
 from corotui.engine.nodes.service import PacemakerState, set_boot
@@ -37,6 +38,7 @@ from corotui.monitor.model import Ring
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.gather import PROXMOX
+from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import (
@@ -85,6 +87,9 @@ def plan_members(
     managers: tuple[str, ...] = (),
 ) -> Plan:
     snapshots = snapshots or {name: snapshot(name, CONF, joined) for name in names}
+    if PROXMOX in managers:
+        stack = NodeStack(proxmox=ProxmoxHa(pmxcfs=Pmxcfs(PmxcfsState.OK, online=names)))
+        snapshots = {name: replace(own, stack=stack) for name, own in snapshots.items()}
     release = version.partition("-")[0]
     known = {
         name: replace(facts(name, version=release), managers=managers, packages={"corosync": version}) for name in names

@@ -168,7 +168,8 @@ async def test_start_is_refused_if_config_version_is_outdated(running: Machines)
     known = {name: replace(facts(name), managers=(PROXMOX,)) for name in running}
     situation = await take_situation(Shells(running), CLUSTER, CONF, known)
     result = make_service_plan(situation, NAMES, ServiceRequest("start"))
-    assert [(refusal.node, refusal.code) for refusal in result.refusals] == [("node3", "config-version")]
+    unread = (None, "pmxcfs-diverged")  # these machines have no /etc/pve
+    assert [(refusal.node, refusal.code) for refusal in result.refusals] == [unread, ("node3", "config-version")]
 
 
 async def test_stop_is_refused_if_quorum_was_regained_after_planning(running: Machines) -> None:

@@ -298,7 +298,7 @@ def test_review_does_not_call_an_unread_sbd_inactive() -> None:
 
 def test_status_reports_a_quorum_query_that_fails_silently() -> None:
     result = run(failing(read_only("status {directory} --json"), "ring", "quorumtool", exits_with_1, "node2"))
-    assert [node["name"] for node in json.loads(result.stdout)["nodes"] if node["error"]] == ["node2"]
+    assert [(gap["node"], gap["topic"]) for gap in json.loads(result.stdout)["not_checked"]] == [("node2", "quorum")]
 
 
 def test_review_does_not_know_the_fencing_without_the_cib() -> None:

@@ -165,6 +165,11 @@ class Machine(FakeShell):
         """Write a file that controls the stubs, such as `no-start` or `journal`."""
         (self.root / name).write_text(text)
 
+    def replace_systemctl(self, script: str) -> None:
+        """Replace all commands of systemctl with a shell script, except `show`, without which there is no plan."""
+        original = (self.root / "bin" / "systemctl").rename(self.root / "bin" / "original-systemctl")
+        self.install("systemctl", f'[ "$1" != show ] || exec {original} "$@"\n{script}')
+
     def install(self, program: str, script: str) -> None:
         """Replace a program with a shell script."""
         path = self.root / "bin" / program
