@@ -17,7 +17,7 @@ SAMPLE = 30
 
 @contextmanager
 def staged(name):
-    with shared_cluster(f"sweep-{name}", STATES[name].shape) as practice:
+    with shared_cluster(name, STATES[name].shape) as practice:
         form(practice)
         with STATES[name].stage(practice), open_site(practice) as site:
             yield practice, site

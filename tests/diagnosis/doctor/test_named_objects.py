@@ -15,6 +15,7 @@ from corotui.diagnosis.doctor.listeners import LISTENERS_SECTION, TcpListener, p
 from corotui.diagnosis.doctor.named_objects import with_named_objects
 from corotui.diagnosis.doctor.symptoms import FindingSubject
 from corotui.monitor.model import NodeView
+from corotui.ssh.remote_script import with_functions
 from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support.pacemaker_replay import load, replay
@@ -34,8 +35,7 @@ def examined(subject: FindingSubject, **evidence: object) -> Finding:
 
 @pytest.mark.slow  # needs ss
 def test_real_socket_has_its_resource_but_no_other_variable() -> None:
-    functions = 'limit() { shift; "$@"; }; section() { "$2"; }'
-    script = functions + LISTENERS_SECTION.replace("/var/lib/pacemaker", "/")
+    script = with_functions(LISTENERS_SECTION.replace("/var/lib/pacemaker", "/"))
     environment = {**os.environ, "OCF_RESOURCE_INSTANCE": "db:1", "OCF_RESKEY_password": "hunter2x"}
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
