@@ -83,8 +83,10 @@ async def test_broken_filter_makes_the_sections_that_call_it_unread(install, kin
 
 
 def test_basics_check_finds_each_form_of_call():
-    check = basics_check("x=$(cut -c 1)\n! grep a || { LC_ALL=C sed p; }\nf() { g | tac; }\necho head\n")
-    assert [call.split()[0] for call in check.split("'")[1::2]] == ["cut", "grep", "sed", "tac"]
+    check = basics_check(
+        "x=$(cut -c 1)\n! grep a || { LC_ALL=C sed p; }\nf() { g | tac; }\necho head\nfor a; do ls; done\n"
+    )
+    assert [call.split()[0] for call in check.split("'")[1::2]] == ["cut", "grep", "ls", "sed", "tac"]
 
 
 async def test_sections_after_the_scripts_timeout_are_gaps():

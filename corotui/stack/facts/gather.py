@@ -85,6 +85,7 @@ def parse_facts(
     resolved = machine.resolver_answers(text("names"))
     if machine.corosync_version(text("version"))[1] and not machine.corosync_version(text("version"))[0]:
         unparsed["version"] = text("version")
+    managers = f"{text('proxmox')} {text('managers')}".split()
     conf, left_out = bounded_conf(texts.get("conf", "").encode("latin-1", "replace"))
     return NodeFacts(
         node=node,
@@ -120,7 +121,7 @@ def parse_facts(
         cloud=parse_cloud(text("cloud")),
         commands=programs,
         packages=_packages(text("packages")),
-        managers=tuple(dict.fromkeys(name for name in text("managers").split() if name in MANAGERS)),
+        managers=tuple(dict.fromkeys(name for name in managers if name in MANAGERS)),
         pmxcfs=parse_pmxcfs(text("pmxcfs")),
         proxmox_conf=_shared_conf(text("shared-conf")),
         signature_rule="localpkg_gpgcheck" if text("signature-rule").strip() else "",

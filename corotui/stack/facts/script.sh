@@ -221,7 +221,10 @@ pmxcfs() {
     pmxcfs_contents 2>/dev/null
 }
 
-shared_conf() { found=$(pve_limit 3 head -c 262145 "$ETC/pve/corosync.conf" && echo .) && printf %s "${found%.}" | base64; }
+shared_conf() {
+    found=$(pve_limit 3 head -c 262145 "$ETC/pve/corosync.conf" && echo .) && [ "$found" != . ] || return
+    printf %s "${found%.}" | answer_of 3 base64
+}
 
 # Detect other cluster management tools. pcsd stores its clusters in /var/lib/pcsd. crmsh writes a log of its actions.
 managers() {
@@ -354,6 +357,12 @@ if [ "$1" = basics ]; then
 fi
 shift
 section begin date +%s.%N
+# This comes before all tools. If one of them uses up the script's time, a plan must still protect /etc/pve.
+proxmox= readable=
+if has_pmxcfs; then
+    proxmox=yes
+    section proxmox echo proxmox
+fi
 section who who
 section machine answer_of 3 uname -m
 section release release
@@ -381,9 +390,7 @@ section ip6tables filter_table ip6_tables_names ip6tables
 section synchronised synchronised
 section disks disks
 section selinux selinux
-proxmox= readable=
-if has_pmxcfs; then
-    proxmox=yes
+if [ -n "$proxmox" ]; then
     section pmxcfs pmxcfs
     [ -z "$readable" ] || section shared-conf shared_conf
 fi

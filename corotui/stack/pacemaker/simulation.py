@@ -32,7 +32,7 @@ from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.pacemaker.values import parse_xml
 
 ON_COPY = """\
-dir=$(mktemp -d /run/corotui-simulation.XXXXXX 2>/dev/null)
+dir=$(trying limit 2 mktemp -d /run/corotui-simulation.XXXXXX)
 [ -n "$dir" ] || dir=$(answer_of 5 mktemp -d -p "${XDG_RUNTIME_DIR:-/tmp}") || exit 1
 cd "$dir" || exit 1
 trap 'rm -rf "$dir"' EXIT

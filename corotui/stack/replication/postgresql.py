@@ -22,7 +22,7 @@ _SCRIPT = r"""
 [ -x "$psql" ] || psql=$other_psql
 export PGAPPNAME=corotui PGOPTIONS="-c statement_timeout=${seconds}s -c search_path=pg_catalog"
 unset HOME
-limit "$seconds" chroot --userspec="$user" / "$psql" -XAtqw -v ON_ERROR_STOP=1 \
+answer_of "$seconds" chroot --userspec="$user" / "$psql" -XAtqw -v ON_ERROR_STOP=1 \
     ${host:+-h "$host"} -p "$port" -d "$database" <<'SQL'
 SELECT pg_is_in_recovery() AS standby, system_identifier AS system FROM pg_control_system() \gset
 \if :standby

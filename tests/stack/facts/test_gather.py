@@ -235,3 +235,12 @@ def test_from_json_uses_defaults_for_missing_fields() -> None:
 def test_from_json_rejects_invalid_document(document: dict[str, object]) -> None:
     with pytest.raises(ValueError):
         from_json(document)
+
+
+async def test_proxmox_is_known_although_the_script_ends_early(minimal_path: Path, tmp_path: Path) -> None:
+    """Otherwise a plan would merge /etc/pve without a refusal and without a copy."""
+    proc = fake_proc(tmp_path)
+    (proc / "mounts").write_text("/dev/fuse /etc/pve fuse rw 0 0\n")
+    texts = await run_script(minimal_path, ("PROC=/proc", f"PROC={proc}"), ("section links links", "exit"))
+    assert "managers" not in texts
+    assert gather.parse_facts("node1", texts, sent=0.0, received=0.0).managers == (gather.PROXMOX,)

@@ -44,7 +44,8 @@ def violations(before: Run, after: Run, breakage: Breakage, nodes: Collection[st
     if "Internal error in" in after.messages:  # a bug that the monitor has survived
         yield Violation(Rule.CRASH, after.messages)
     yield from _lost_protections(before, after)
-    yield from _new_claims(before, after)
+    if breakage.program not in LOGIN:  # the node is unreachable then
+        yield from _new_claims(before, after)
     yield from _unread_sources(after, breakage, nodes)
     yield from _changed_verdict(before, after, breakage, nodes)
     yield from _unnamed_gap(before, after, breakage)
@@ -118,6 +119,8 @@ def _is_covered(claim: tuple[str, str | None], known: Collection[tuple[str, str 
 
 def _new_claims(before: Run, after: Run) -> Iterator[Violation]:
     old, new = _answer(before), _answer(after)
+    if "refusals" in old:
+        return  # a fix without a plan prints the diagnosis, which is compared in the doctor's own run
     for rule, claims_of in ((Rule.NEW_CERTAINTY, _certain_claims), (Rule.NEW_FIX, _automatic_fixes)):
         known = claims_of(old)
         for code in sorted({claim[0] for claim in claims_of(new) if not _is_covered(claim, known)}):

@@ -12,7 +12,9 @@ OPTIONAL = frozenset(
     }
 )
 """Programs that a node need not have."""
-MAY_FAIL = frozenset({"chronyc", "dpkg", "hostname", "id", "last", "readlink", "rm", "unshare"})
+MAY_FAIL = frozenset(
+    {"chronyc", "crm_verify", "dpkg", "hostname", "id", "last", "mount", "readlink", "rm", "true", "unshare"}
+)
 """Programs that also fail in normal use, or that a script can do without. Their failure need not be named."""
 SHOW_THE_STATE = LOGIN | {"corosync-quorumtool", "crm_mon"}
 """Without these, a cluster is not known to be healthy."""
