@@ -35,6 +35,7 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus, QueryProb
 SCRIPT = FramedScript(
     r"""
 section version program_version 2 corosync -v
+silent= # that call does not wait for the daemon
 corosync_map
 links=
 statistics() {

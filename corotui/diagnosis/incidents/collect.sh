@@ -10,7 +10,9 @@ part() { part=$1; printf '\n%s %s\n' "$mark" "$*"; }
 # `limit` reports a timeout on descriptor 3, in the middle of the current section.
 exec 3>&1
 frames=3
-part clock "$(date '+%s %z')" "$([ -O / ] && echo 0 || echo 1)"
+uid=0
+[ -O / ] || uid=$(answer_of 3 id -u) || uid=1
+part clock "$(date '+%s %z')" "$uid"
 part cib-settings
 cib_settings
 
@@ -87,8 +89,12 @@ if [ -d /run/systemd/system ]; then
     # The queries below may take minutes in a large journal. This one is slow only if journalctl hangs.
     part journal-check
     # A user without access to the journal gets an error or nothing, which has its own explanation.
-    if [ -O / ]; then answer_of 10 journalctl -q -n 1; else accepting any limit 10 journalctl -q -n 1; [ $? != 124 ]; fi >/dev/null &&
-        has_journal=yes
+    if [ "$uid" = 0 ]; then
+        answer_of 10 journalctl -q --no-pager -n 1
+    else
+        accepting any limit 10 journalctl -q --no-pager -n 1
+        [ $? != 124 ]
+    fi >/dev/null 2>&1 && has_journal=yes
     [ -n "$has_journal" ] || part failed
 fi
 if [ -n "$has_journal" ]; then
