@@ -246,7 +246,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
 
 def _waits_for_daemon(name: str, section: OutputSection) -> bool:
     """True if a timeout in this section would show that corosync does not respond."""
-    return name not in ("version", SECTION) and section.exit_code != _TOOL_HANGS and not section.failures
+    return name in (*OWN_GAPS, "stats") and section.exit_code != _TOOL_HANGS and not section.failures
 
 
 def _with_running_ids(names: Mapping[int, str], addresses: Mapping[int, Sequence[str]]) -> dict[int, str]:

@@ -238,3 +238,10 @@ def test_arbitrary_tool_output_produces_a_node_view(texts: dict[str, str]) -> No
     found = view_of({name: OutputSection(text, 0) for name, text in texts.items()})
     assert found.reachable
     assert found.name == "node1"
+
+
+def test_timeout_in_the_query_of_etc_pve_is_not_a_hung_daemon() -> None:
+    """The fix for a hung daemon would kill it."""
+    sections = {**sections_317(), "pmxcfs": OutputSection("proxmox", None, ("`pmxcfs`",))}
+    view = make_view(parse_report("n1", sections, 0.0), {})
+    assert (view.running, view.hung) == (True, False)
