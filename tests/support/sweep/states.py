@@ -12,7 +12,6 @@ from tests.support.nodes.cli_runner import corotui, wait_until_healthy
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.pmxcfs import proxmox_files
 from tests.support.nodes.postgresql import Database
-from tests.support.nodes.ring_setup import inside
 
 READING = ("status DIR --json", "doctor DIR --json", "why DIR --json", "review DIR --json")
 _SETTLING = 15.0  # seconds for the membership and Pacemaker after a fault
@@ -48,16 +47,16 @@ def _healthy(practice: PracticeCluster) -> Iterator[None]:
     yield
 
 
-def _faults(*faults: str, then: str = "") -> Staging:
+def _faults(*faults: str) -> Staging:
     """Each fault has the form NAME:NODE."""
 
     @contextmanager
     def stage(practice: PracticeCluster) -> Iterator[None]:
+        if practice.shape.pacemaker and not practice.shape.postgresql:
+            running_resources(practice, "node1", _ALL)  # a fault during the first probes would still be unfolding
         for fault in faults:
             inject(*fault.split(":"), name=practice.name)
         time.sleep(_SETTLING)
-        if then:
-            inside(practice, "node1", then)
         yield
 
     return stage
