@@ -109,24 +109,30 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
 
 def with_peers_quorum(views: Sequence[NodeView]) -> list[NodeView]:
     """Return the views, in which a node whose quorum was not read has that of another member of its partition."""
-    completed = []
-    for view in views:
-        for peer in () if view.is_quorum_known else responding_views(views):
-            if peer.ring_id and view.name in peer.members and set(view.members) in (set(), set(peer.members)):
-                view = replace(
-                    view,
-                    ring_id=peer.ring_id,
-                    members=peer.members,
-                    quorate=peer.quorate,
-                    expected_votes=peer.expected_votes,
-                    total_votes=peer.total_votes,
-                    quorum=peer.quorum,
-                    flags=peer.flags,
-                    device=peer.device,
-                )
-                break
-        completed.append(view)
-    return completed
+    return [view if view.is_quorum_known else _with_peer_quorum(view, views) for view in views]
+
+
+def _with_peer_quorum(view: NodeView, views: Sequence[NodeView]) -> NodeView:
+    for peer in responding_views(views):
+        # If the node has read its members, they must be those of the peer.
+        has_same_members = not view.members or set(view.members) == set(peer.members)
+        if peer.ring_id and view.name in peer.members and has_same_members:
+            return replace(
+                view,
+                ring_id=peer.ring_id,
+                members=peer.members,
+                quorate=peer.quorate,
+                expected_votes=peer.expected_votes,
+                total_votes=peer.total_votes,
+                quorum=peer.quorum,
+                flags=peer.flags,
+                device=peer.device,
+            )
+    return view
+
+
+def _has_unread_quorum(views: Sequence[NodeView], names: Sequence[str]) -> bool:
+    return any(view.name in names and not view.is_quorum_known for view in views)
 
 
 def _as_unchecked(view: NodeView, expected: ExpectedRing) -> NodeView:
@@ -376,7 +382,7 @@ def membership_findings(
     split = [part for part in quorate if main is not None and not set(part.members) & set(main.members)]
     if main is not None and split:
         findings.append(_separate_rings((main, *split)))
-    if main is None and (parts or any(view.name in unheard and not view.is_quorum_known for view in views)):
+    if main is None and (parts or _has_unread_quorum(views, unheard)):
         findings.append(_without_quorum(views, parts, expected, unheard))
     if split and all(part.is_complete for part in quorate):
         return findings
@@ -425,7 +431,7 @@ def _without_quorum(
         if forced:  # on Proxmox VE, the doctor has no such step
             removal = command("corotui", "member", "remove", *unheard, "--dead")
             manual = f"Power them on, or repair their network. If they are off and will never return, run `{removal}`."
-        if any(view.name in unheard and not view.is_quorum_known for view in views):
+        if _has_unread_quorum(views, unheard):
             what = f"Quorum is unknown, because it was not read on {joined(unheard)}."
             manual = "Run `corosync-quorumtool -s` there as root to see the reason."
             repair = Remedy(f"repair corosync-quorumtool on {unheard[0]}", unheard[0], manual=manual)

@@ -266,9 +266,8 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
     try:
         return await gather_facts(shell, names=names)
     except CorotuiError as error:
-        gaps = tuple(
-            gap_from(error, shell.node, topic) for topic in dict.fromkeys(facts_script().topics.values()) if topic
-        )
+        topics = dict.fromkeys(facts_script().topics.values())
+        gaps = tuple(gap_from(error, shell.node, topic) for topic in topics if topic)
         note_gaps(shell.node, "facts", gaps)
         return NodeFacts("", 0.0, gaps=gaps)
 

@@ -161,7 +161,8 @@ async def take_snapshot(shell: Shell, *, key_path: str, directories: tuple[str, 
     sections = await SCRIPT.run(shell, "", CONF_PATH, key_path, *directories)
     seconds = time.monotonic() - began
     _require_complete(shell.node, sections)
-    note_gaps(shell.node, "corosync's settings", parse_report(shell.node, sections, time.time()).gaps)
+    answers = {name: sections[name] for name in OWN_GAPS if name in sections}  # the CIB beside them can be large
+    note_gaps(shell.node, "corosync's settings", parse_report(shell.node, answers, time.time()).gaps)
     snapshot = await asyncio.to_thread(parse_snapshot, shell.node, sections)
     _, excess = bounded_conf(snapshot.conf or b"")
     if excess:

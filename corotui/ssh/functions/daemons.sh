@@ -5,8 +5,8 @@
 # It must not be in a container, or be started only to print the version (-v) or test a file (-t). Without root
 # privileges, the owner, container and executable are not checked.
 #
-# An empty result means that the daemon is stopped, so it must not depend on a tool. The shell searches by itself, and a
-# tool that fails excludes no process.
+# An empty result means that the daemon is stopped, so it must not depend on a tool. The search uses only builtins,
+# and a tool that fails excludes no process.
 daemon_pids() {
     local process name program words
     for process in "$PROC"/[0-9]*; do
