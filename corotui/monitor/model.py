@@ -338,7 +338,7 @@ class Ring:
             return name in self.members
         for view in self.nodes:
             if view.name == name:
-                return not view.reachable or view.hung or view.rejects_clients
+                return not view.reachable or view.hung or view.rejects_clients or not view.is_quorum_known
         return True
 
     @property
@@ -379,6 +379,13 @@ class Ring:
     def is_quorum_unread(self) -> bool:
         """True if nodes may have quorum although they answer, because their tool has failed."""
         return any(view.reachable and view.name in self.unheard and not view.is_quorum_known for view in self.nodes)
+
+    @property
+    def assumed_members(self) -> tuple[str, ...]:
+        """The nodes that a change must treat as members of a quorate partition, also if quorum was not read."""
+        if not self.is_quorum_unread:
+            return self.members
+        return tuple(view.name for view in self.nodes if view.reachable and view.name in self.unheard)
 
     @property
     def quorum_text(self) -> str:

@@ -130,7 +130,8 @@ def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: flo
 def _tool_gaps(report: NodeReport) -> Iterator[QueryGap]:
     """Yield a gap for each tool that has neither printed a result nor passed on an error of the daemon."""
     sections = report.sections
-    if all(sections.get(name, OutputSection("", 127)).exit_code == 127 for name in OWN_GAPS):
+    asked = [sections[name] for name in OWN_GAPS if name in sections]
+    if all(section.exit_code == 127 and not section.failures for section in asked):
         return  # the package is not installed
     has_provider = not report.cmap or "quorum.provider" in report.cmap
     for name, tool, topic, has_result in (

@@ -143,11 +143,8 @@ def _daemon_findings(states: Mapping[str, Pmxcfs]) -> Iterator[Finding]:
     if names := _nodes_in(states, PmxcfsState.UNKNOWN):
         what = f"The state of /etc/pve on {joined(names)} is unknown, because it could not be read."
         evidence = tuple(Evidence(states[name].error, name) for name in names if states[name].error)
-        why = "Reading /etc/pve requires root privileges."
+        why = "To read /etc/pve, corotui needs root privileges and working programs such as head."
         yield Finding(Severity.WARNING, UNREADABLE, what, node=_only(names), why=why, evidence=evidence)
-    if names := [name for name, pmxcfs in states.items() if pmxcfs.is_sync_unread]:
-        what = f"It is unknown whether writes to /etc/pve hang on {joined(names)}, because the journal was not read."
-        yield Finding(Severity.INFO, UNREADABLE, what, node=_only(names))
 
 
 def _stopped(name: str, evidence: Evidence) -> Finding:

@@ -23,8 +23,8 @@ _LIMIT = 4 << 20  # bytes
 
 _SCRIPT = FramedScript(
     """\
-section now date +%s
-section manager pve_limit 2 sh -c '[ ! -e "$0" ] || cat "$0"' /etc/pve/ha/manager_status
+section now answer_of 2 date +%s
+section manager pve_file 2 /etc/pve/ha/manager_status
 """,
     name="proxmox-ha",
     topic=Topic.PROXMOX,

@@ -204,23 +204,29 @@ device_unit() {
     command -v corosync-qdevice >/dev/null 2>&1 || { echo LoadState=not-found && return; }
     answer_of 5 systemctl show corosync-qdevice.service -p LoadState -p ActiveState -p UnitFileState
 }
-device_certificate() { accepting any limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
+device_certificate() {
+    accepting 255 answer_of 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12
+}
 device_log() {
     [ -d /run/systemd/system ] || return 127
     [ "$journal_state" != failed ] || return 125
     limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 80
 }
-# Every distribution that ships corosync has bash, which can open a TCP connection. Without bash the test is skipped.
+# Every distribution that ships corosync has bash, which can open a TCP connection.
 device_reach() {
-    command -v bash >/dev/null 2>&1 || return 127
+    answer_of 2 bash -c 'echo ready' >/dev/null || return 127
     timeout 3 bash -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2" 2>&1 && return
     [ $? != 124 ] || echo "no answer within 3 s"
     return 1
 }
-# After a failed connection attempt, the state is "Connect failed" instead.
-device_is_connecting() {
-    accepting "any 127" limit 5 corosync-qdevice-tool -s | grep -q '^State:.*Connecting'
+device_tool() {
+    command -v corosync-qdevice >/dev/null 2>&1 || return 127
+    device_status=$(accepting "any 124" output_of -h 5 corosync-qdevice-tool -s -v) || return
+    printf '%s\n' "$device_status"
 }
+# After a failed connection attempt, the state is "Connect failed" instead.
+device_is_connecting() { printf '%s\n' "$device_status" | grep -q '^State:.*Connecting'; }
+device_status=
 device_map=$(ask corosync-cmapctl quorum.device.)
 case $device_map in *quorum.device.* | *CS_ERR*) ;; *) device_map= ;; esac
 section device-unit device_unit
@@ -228,7 +234,7 @@ if [ -n "$device_map" ] || [ -e /etc/corosync/qdevice/net/nssdb ]; then
     section device-keys printf %s "$device_map"
     section device-clock date +%s
     if [ -O / ]; then
-        section device-tool accepting "any 127" limit 5 corosync-qdevice-tool -s -v
+        section device-tool device_tool
         section device-certificate device_certificate "Cluster Cert"
         section device-ca device_certificate "QNet CA"
     fi
@@ -243,7 +249,7 @@ fi
 """
 )
 
-QDEVICE_TOPICS = {f"device-{name}": Topic.QDEVICE for name in ("unit", "tool", "certificate", "ca", "clock")}
+QDEVICE_TOPICS = {f"device-{name}": Topic.QDEVICE for name in ("unit", "tool", "certificate", "ca", "clock", "reach")}
 SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice", topic=Topic.QDEVICE)
 """A read-only script that queries a node's quorum device. If none is configured, it checks only the package."""
 
@@ -276,7 +282,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         enabled=unit.enabled == "enabled",
         status=parse_status(text("device-tool")),
         certificate=parse_certificate(certificate.text),
-        tells_certificates=bool(certificate.text.strip()) and not certificate.timed_out,
+        tells_certificates=bool(certificate.text.strip()) and certificate.is_complete,
         ca=parse_certificate(text("device-ca")),
         clock=parse_int(text("device-clock").strip()),
         unreachable=_connection_error(reach.text) if failed else "",

@@ -42,7 +42,7 @@ certificate() {{
         set -- setpriv --reuid="$user" --regid="$(id -g -- "$user")" --init-groups "$@"
     fi
     tool_name=certutil
-    accepting any limit 5 "$@" 2>&1 | head -n 12
+    accepting 255 answer_of 5 "$@" 2>&1 | head -n 12
 }}
 section unit answer_of 3 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p SubState -p Result
 section clock date +%s
@@ -50,7 +50,7 @@ section sockets answer_of 3 ss -ltnp
 if [ -O / ]; then
     section journal journal
     section certificate certificate
-    section clients accepting any limit 3 corosync-qnetd-tool -l -v -c "$2"
+    section clients accepting "any 124" output_of -h 3 corosync-qnetd-tool -l -v -c "$2"
 fi
 """,
     name="qnetd-state",
@@ -103,7 +103,7 @@ class QnetdReport:
     clients: tuple[QnetdClient, ...] | None = None
     """The clients that use this cluster's name. None if they could not be listed."""
     is_hung: bool = False
-    """True if corosync-qnetd-tool timed out."""
+    """True if corosync-qnetd-tool timed out, although the program itself works."""
     interfaces: tuple[Interface, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
 
@@ -123,7 +123,10 @@ def parse_qnetd(host: str, sections: Mapping[str, OutputSection]) -> QnetdReport
         section = sections.get(name, MISSING_SECTION)
         return section.is_complete and section.exit_code == 0
 
-    failure = re.search(r"^certutil: (.+)", text("certificate"), re.MULTILINE)
+    failure = None
+    if sections.get("certificate", MISSING_SECTION).is_complete:
+        failure = re.search(r"^certutil: (.+)", text("certificate"), re.MULTILINE)
+    listing = sections.get("clients", MISSING_SECTION)
     return QnetdReport(
         host,
         unit=daemons.service(text("unit")),
@@ -133,7 +136,7 @@ def parse_qnetd(host: str, sections: Mapping[str, OutputSection]) -> QnetdReport
         database_error=one_line(failure[1], limit=200) if failure else "",
         listeners=_parse_listeners(text("sockets")) if has_succeeded("sockets") else None,
         clients=parse_clients(text("clients")) if has_succeeded("clients") else None,
-        is_hung=sections.get("clients", MISSING_SECTION).timed_out,
+        is_hung=listing.timed_out and not listing.failures,
     )
 
 

@@ -34,7 +34,9 @@ from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus, QueryProb
 # With 16 nodes, reading the statistics takes more CPU time than the rest of the script.
 SCRIPT = FramedScript(
     r"""
-section version program_version 2 corosync -v
+# Without the package, the missing program is the answer.
+command -v corosync-cfgtool >/dev/null && absent= || absent=127
+section version accepting "$absent" program_version 2 corosync -v
 silent= # that call does not wait for the daemon
 corosync_map
 links=
@@ -54,11 +56,20 @@ if [ "$2" != without-links ]; then
 fi
 section quorumtool ask corosync-quorumtool -s -i
 ! command -v pacemakerd >/dev/null || section pacemaker true
-! is_proxmox || section pmxcfs pmxcfs_state
+if is_proxmox; then
+    check_basics 'grep .' 'head -n 1' 'sed -n p' 'tr x y'
+    section pmxcfs pmxcfs_state
+fi
 section change change_state
 """,
     name="ring",
-    topics={**OWN_GAPS, "version": Topic.VERSION, "stats": Topic.LINKS, SECTION: Topic.CHANGES},
+    topics={
+        **OWN_GAPS,
+        "version": Topic.VERSION,
+        "stats": Topic.LINKS,
+        "pmxcfs": Topic.PROXMOX,
+        SECTION: Topic.CHANGES,
+    },
     checks_basics=False,
     reuse_shell=True,
 )

@@ -190,6 +190,21 @@ class QueryResult:
     output: CommandResult
     gaps: tuple[QueryGap, ...]
 
+    def required(self) -> CommandResult:
+        """Return the output of a query without which no change is safe. Raises WorkError if a tool has failed."""
+        if self.gaps:
+            raise _unread_error(self.gaps[0].failure.full_clause, self.output.node)
+        return self.output
+
+
+def _unread_error(reason: str, node: str) -> WorkError:
+    return WorkError(
+        f"Cannot read the node's state, because {reason}.",
+        node=node,
+        changed="",
+        next_step="Log in to the node and repair that program. Then try again.",
+    )
+
 
 def gap_from(error: CorotuiError, node: str, topic: Topic) -> QueryGap:
     """Return the gap that a query leaves if it fails as a whole."""
@@ -197,6 +212,7 @@ def gap_from(error: CorotuiError, node: str, topic: Topic) -> QueryGap:
     return QueryGap(node, topic, ToolFailure("", kind))
 
 
+@cache
 def with_basics_check(script: str) -> str:
     """Prepend the test of the basic tools, such as grep and sed, that a query and its functions call."""
     return f"{basics_check(with_functions(script))}{script}"
@@ -302,12 +318,7 @@ def required_text(sections: Mapping[str, OutputSection], name: str, node: str) -
     """Like `read_text`, for a fact without which no change is safe. Raises WorkError if it was not read."""
     text = read_text(sections, name)
     if isinstance(text, Unread):
-        raise WorkError(
-            f"Cannot read the node's state, because {text.reason}.",
-            node=node,
-            changed="",
-            next_step="Log in to the node and repair that program. Then try again.",
-        )
+        raise _unread_error(text.reason, node)
     return text
 
 

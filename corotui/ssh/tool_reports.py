@@ -40,7 +40,7 @@ _BASIC_TOOLS = {
 }
 """The tools that scripts call without `limit`, each with a call that prints "/", if necessary from its input."""
 _CALL = regex(
-    r"(?:^|[|;&({!]|\b(?:limit \S+|if|then|else|while|do))[ \t]*(?:\w+=\S* )*(?=([a-z]+)(?:[ ;)|]|$))", re.MULTILINE
+    r"(?:^|[|;&({!]|limit \S+|\b(?:if|then|else|while|do))[ \t]*(?:\w+=\S* )*(?=([a-z]+)(?:[ ;)|]|$))", re.MULTILINE
 )
 _REPORT = r"\n{} (?:call|failed (\S{{1,200}}) (\d{{1,3}}) (\S{{0,200}}))\n"
 _KINDS = {0: FailureKind.SILENT, TIMEOUT_EXIT_CODE: FailureKind.TIMED_OUT, 127: FailureKind.MISSING}

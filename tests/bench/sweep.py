@@ -12,14 +12,12 @@ import json
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import nullcontext
 
-from corotui.practice import PracticeCluster
 from corotui.practice.lifecycle import load_running
-from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.sweep.monitors import monitor_trials, run_monitors
 from tests.support.sweep.nodes import Mode
-from tests.support.sweep.states import MONITOR, STATES, form
+from tests.support.sweep.states import MONITOR, STATES, cluster_in
 from tests.support.sweep.sweep import (
     Outcome,
     Trial,
@@ -30,17 +28,6 @@ from tests.support.sweep.sweep import (
     trials_of,
     undisturbed_runs,
 )
-
-
-@contextmanager
-def cluster_in(name: str, running: str | None) -> Iterator[PracticeCluster]:
-    if running:
-        yield load_running(running).to_practice()
-        return
-    with shared_cluster(name, STATES[name].shape) as practice:
-        form(practice)
-        with STATES[name].stage(practice):
-            yield practice
 
 
 def is_selected(trial: Trial, args: argparse.Namespace) -> bool:
@@ -67,7 +54,8 @@ def count(name: str, outcomes: Iterator[Outcome], totals: Counter[str]) -> None:
 
 
 def sweep_state(name: str, args: argparse.Namespace, totals: Counter[str]) -> None:
-    with cluster_in(name, args.cluster) as practice, open_site(practice) as site:
+    cluster = nullcontext(load_running(args.cluster).to_practice()) if args.cluster else cluster_in(name)
+    with cluster as practice, open_site(practice) as site:
         if name == MONITOR:
             count(name, run_monitors(practice, site, selected(monitor_trials(practice, site), args)), totals)
             return

@@ -6,9 +6,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.sweep.monitors import monitor_trials, run_monitors
-from tests.support.sweep.states import MONITOR, STATES, form
+from tests.support.sweep.states import MONITOR, STATES, cluster_in
 from tests.support.sweep.sweep import open_site, run_trials, sample_of, trials_of, undisturbed_runs
 
 pytestmark = pytest.mark.nodes
@@ -17,10 +16,8 @@ SAMPLE = 30
 
 @contextmanager
 def staged(name):
-    with shared_cluster(name, STATES[name].shape) as practice:
-        form(practice)
-        with STATES[name].stage(practice), open_site(practice) as site:
-            yield practice, site
+    with cluster_in(name) as practice, open_site(practice) as site:
+        yield practice, site
 
 
 def assert_no_violations(outcomes):

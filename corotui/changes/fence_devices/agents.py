@@ -15,7 +15,7 @@ from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.refusal import Refusal
 from corotui.errors import RefusedError
 from corotui.setup.prerequisites.distributions import advice_for
-from corotui.setup.prerequisites.fence_agents import agent_words, install_fence_agent, lacks_ipmitool
+from corotui.setup.prerequisites.fence_agents import agent_words, install_fence_agent
 from corotui.setup.prerequisites.package_checks import check_packages, describe_enabling
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
@@ -107,6 +107,9 @@ def _refuse_unavailable(agent: str, facts: Mapping[str, NodeFacts]) -> Refusal |
 
 
 async def _can_run(shell: Shell, agent: str) -> bool:
-    if await fetch_metadata(shell, agent) is None:
+    metadata = await fetch_metadata(shell, agent)
+    if metadata is None:
         return False
-    return not (await shell.run(lacks_ipmitool(agent), privileged=True)).ok
+    if metadata.parameter("ipmitool_path") is None:
+        return True
+    return (await shell.run("command -v ipmitool", privileged=True)).ok  # Debian 12 does not install it with the agent

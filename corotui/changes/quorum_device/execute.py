@@ -190,11 +190,14 @@ CA_PATH = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt"
 _QUERY_HOST = FramedScript(
     r"""
 section unit answer_of 5 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p UnitFileState
-section ca accepting "127 255" limit 5 certutil -L -d /etc/corosync/qnetd/nssdb -n "QNet CA"
+if [ -d /etc/corosync/qnetd/nssdb ] && command -v corosync-qnetd >/dev/null; then
+    section ca accepting 255 answer_of 5 certutil -L -d /etc/corosync/qnetd/nssdb -n "QNet CA"
+fi
 # The tool fails if the daemon is not running.
-[ -e /run/corosync-qnetd/corosync-qnetd.sock ] && stopped= || stopped="any 127"
-section status accepting "$stopped" limit 5 corosync-qnetd-tool -s
-section clients accepting "$stopped" limit 5 corosync-qnetd-tool -l -c "$2"
+if [ -e /run/corosync-qnetd/corosync-qnetd.sock ]; then
+    section status answer_of 5 corosync-qnetd-tool -s
+    section clients limit 5 corosync-qnetd-tool -l -c "$2"
+fi
 section signed test -s "/etc/corosync/qnetd/nssdb/cluster-$2.crt"
 section holders head -c 65536 "/etc/corosync/qnetd/nssdb/cluster-$2.corotui-nodes"
 """,

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.diagnosis.resets.proxmox import ProxmoxHa, fetch_proxmox
@@ -28,9 +29,7 @@ _CONTAINER = regex(r"(\d{1,9}) +([a-z]+)(?: .*)?", re.ASCII)
 _GUESTS = FramedScript(
     "section qm pve_limit 60 qm list\nsection pct pve_limit 60 pct list\n", name="guests", seconds=130.0
 )
-_QUEUE = RemoteScript(
-    """pve_limit 2 sh -c '[ ! -e "$0" ] || cat "$0"' /etc/pve/ha/crm_commands\n""", name="ha-queue", reuse_shell=True
-)
+_QUEUE = RemoteScript("pve_file 2 /etc/pve/ha/crm_commands\n", name="ha-queue", reuse_shell=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +107,7 @@ async def read_ha(shell: Shell) -> HaView:
 
 async def has_queued_request(shell: Shell, name: str) -> bool:
     """True unless the HA master has taken all requests for this node's maintenance. Raises errors of `Shell.run`."""
-    result = await _QUEUE.run(shell, purpose=Purpose.POLL)
+    result = (await _QUEUE.query(shell, Topic.PROXMOX, purpose=Purpose.POLL)).output
     return not result.ok or any(line.endswith(f"node-maintenance {name}") for line in lines_of(result.text))
 
 

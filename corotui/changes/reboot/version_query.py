@@ -63,7 +63,7 @@ offers() {
     *) return 1 ;;
     esac
 }
-section installed program_version 5 pacemakerd --features
+section installed accepting 127 program_version 5 pacemakerd --features
 section running running_pacemaker
 section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"

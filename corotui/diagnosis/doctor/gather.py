@@ -376,7 +376,7 @@ test_conf() {
     [ -z "$corosync_pids" ] || return 125
     [ "$(answer_of 3 id -u)" = 0 ] || return 125
     [ -f /etc/corosync/corosync.conf ] || return 125
-    case $(program_version 5 corosync -v 2>/dev/null) in
+    case $(accepting 127 program_version 5 corosync -v 2>/dev/null) in
     *"'3."*) how=option ;;
     *"'2.4"* | *"'2.3.4'"* | *"'2.3.5'"* | *"'2.3.6'"*) how=variable ;;
     *) return 125 ;;

@@ -13,9 +13,10 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
+from corotui.cluster.reading import Absent, Unread
 from corotui.diagnosis.resets.values import parse_assignments
 from corotui.monitor.proxmox_ha import MASTER_IDLE_AFTER
-from corotui.ssh.remote_script import FramedScript, OutputSection, text_seen
+from corotui.ssh.remote_script import FramedScript, OutputSection, read_section, read_text, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs
 
@@ -37,16 +38,20 @@ proxmox_ha() {
   { cat /usr/share/perl5/PVE/CLI/ha_manager.pm || limit 5 ha-manager help; } | grep -oE 'disarm-ha|node-maintenance' |
     sed 's/-/_/; s/$/=yes/'
 }
-if is_proxmox || grep -qs " /etc/pve fuse" "$PROC/mounts"; then
+count_ha_resources() { pve_file 2 /etc/pve/ha/resources.cfg | grep -c '^[a-z]'; }
+pve_state() {
+  pve_state=$(pmxcfs_state; pmxcfs_contents)
+  printf %s "$pve_state"
+}
+if is_proxmox || pmxcfs_mount; then
   read -r pve_node </proc/sys/kernel/hostname
   pve_node=${pve_node%%.*}
-  pve_state=$({ pmxcfs_state; pmxcfs_contents; } 2>/dev/null </dev/null)
-  section pmxcfs printf %s "$pve_state"
+  section pmxcfs pve_state
   section proxmox-ha proxmox_ha
   if printf '%s\\n' "$pve_state" | grep -q '^members '; then
-    section ha-resources pve_limit 2 grep -cs '^[a-z]' /etc/pve/ha/resources.cfg
-    section ha-manager pve_limit 2 cat /etc/pve/ha/manager_status
-    section ha-node pve_limit 2 cat "/etc/pve/nodes/$pve_node/lrm_status"
+    section ha-resources count_ha_resources
+    section ha-manager pve_file 2 /etc/pve/ha/manager_status
+    section ha-node pve_file 2 "/etc/pve/nodes/$pve_node/lrm_status"
   fi
 fi
 """
@@ -102,13 +107,15 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
     """Return the state of Proxmox HA, or None if the node does not run Proxmox VE. Never raises."""
     if "proxmox-ha" not in sections:
         return None
+    # Both sections print only what they have read, and a watchdog counts as armed without these lines.
     values = parse_assignments(text_seen(sections, "proxmox-ha"))
     pmxcfs = parse_pmxcfs(text_seen(sections, "pmxcfs"))
+    resources = read_section(sections, "ha-resources", str) if "ha-resources" in sections else Absent()
     status = _Status(
         values,
-        manager=as_object(load_json(text_seen(sections, "ha-manager"))),
-        node=as_object(load_json(text_seen(sections, "ha-node"))),
-        has_resources="ha-resources" in sections and sections["ha-resources"].exit_code == 0,
+        manager=_status_file(sections, "ha-manager"),
+        node=_status_file(sections, "ha-node"),
+        has_resources=not isinstance(resources, Absent),
         is_read_only=pmxcfs is not None and pmxcfs.state is PmxcfsState.READ_ONLY,
     )
     return ProxmoxHa(
@@ -125,6 +132,12 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
         is_lrm_running=status.is_lrm_running,
         is_lrm_armed=status.is_node_armed,
     )
+
+
+def _status_file(sections: Mapping[str, OutputSection], name: str) -> Mapping[str, object]:
+    """An unread file has no evidence against an armed watchdog."""
+    text = read_text(sections, name)
+    return {} if isinstance(text, Unread) else as_object(load_json(text))
 
 
 @dataclass(frozen=True, slots=True)

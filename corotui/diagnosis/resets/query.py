@@ -36,7 +36,7 @@ TOPICS = {
     "cib": Topic.CIB,
     "pacemaker-name": Topic.PACEMAKER,
     "pacemaker-status": Topic.PACEMAKER,
-    "proxmox-ha": Topic.PROXMOX,
+    **dict.fromkeys(("pmxcfs", "proxmox-ha", "ha-resources", "ha-manager", "ha-node"), Topic.PROXMOX),
 }
 """The topics of SECTIONS."""
 

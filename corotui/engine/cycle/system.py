@@ -23,8 +23,12 @@ _STATE = RemoteScript(
     """\
 read -r boot <"$PROC/sys/kernel/random/boot_id" || exit 1
 echo "Boot=$boot"
-echo "Machine=$(cat /etc/machine-id 2>/dev/null) $(uname -n)"
-echo "Kernel=$(uname -r)"
+machine=
+[ ! -r /etc/machine-id ] || read -r machine </etc/machine-id
+read -r name </proc/sys/kernel/hostname
+read -r kernel </proc/sys/kernel/osrelease
+echo "Machine=$machine $name"
+echo "Kernel=$kernel"
 echo "System=$(limit 5 systemctl is-system-running 2>/dev/null)"
 """,
     name="boot-state",

@@ -6,13 +6,13 @@ from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.prediction import Predictor
 from corotui.engine.predict.resets import ChangeContext, with_resets
 from corotui.engine.predict.situation import Situation
-from corotui.engine.predict.votes import is_quorate_with, quorum_during_stops
+from corotui.engine.predict.votes import is_quorate_now, is_quorate_with, quorum_during_stops
 
 
 def settings_predictor(situation: Situation, *, reloads: bool = False, changes_settings: bool = True) -> Predictor:
     """Return the predictor of such a change. Its impact has the effects on quorum and the resets."""
     inputs = situation.inputs
-    is_quorate_after = situation.current.quorate
+    is_quorate_after = is_quorate_now(inputs)
     if reloads and not is_quorate_after:
         # A reload can join partitions, for example by loading the same authkey on all nodes.
         is_quorate_after = is_quorate_with(inputs, inputs.in_ring, forms_again=True)

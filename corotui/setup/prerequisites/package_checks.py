@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.error_lines import error_summary
@@ -13,7 +14,7 @@ from corotui.patterns import regex
 from corotui.setup.prerequisites.distributions import advice_for
 from corotui.setup.prerequisites.packages import zypper
 from corotui.setup.prerequisites.rpm_repositories import REPOSITORY_ID, disabled_repository, dnf, dry_run
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts, Os, PackageCheck, PackageUse
 
@@ -39,7 +40,7 @@ _TOOLS = {
 # `apt-get check` takes the locks as an installation does, and also fails after an interrupted run of dpkg.
 _APT_STATE = f"""\
 export LC_ALL=C
-if ! state=$(apt-get -qq check 2>&1 </dev/null); then
+if ! state=$(accepting 100 limit 120 apt-get -qq check 2>&1 </dev/null); then
     holder=$(printf '%s\\n' "$state" | sed -n 's/^E: \\(Could not get lock\\)/\\1/p')
     [ -n "$holder" ] || {{ printf '%s\\n' "$state"; exit 1; }}
     printf '{_LOCKED}%s\\n' "$holder"
@@ -50,19 +51,26 @@ fi
 # so they change no other run.
 _APT = """\
 {state}
-eval "$(apt-config shell cache Dir::Cache::archives/d)"
-work=$(mktemp -d /var/tmp/corotui.XXXXXX) || exit {not_tested}
+setting=$(answer_of 10 apt-config shell cache Dir::Cache::archives/d) || exit {not_tested}
+eval "$setting"
+work=$(answer_of 10 mktemp -d /var/tmp/corotui.XXXXXX) || exit {not_tested}
 archives=$cache/${{work##*/}}
-keep() {{ find "$archives" -maxdepth 1 -type f -name '*.deb' -exec mv -t "$cache" {{}} + 2>/dev/null; }}
-trap 'keep; rm -rf "$work" "$archives"' EXIT
-too_slow() {{ echo 'E: The download has not finished within 80 s.'; exit {not_tested}; }}
+keep() {{
+    set --
+    for file in "$archives"/*.deb; do [ -L "$file" ] || [ ! -f "$file" ] || set -- "$@" "$file"; done
+    [ $# = 0 ] || trying limit 60 mv -t "$cache" "$@"
+}}
+trap 'keep; trying limit 60 rm -rf "$work" "$archives"' EXIT
+no_answer() {{ [ "$1" != 124 ] || echo 'E: The download has not finished within 80 s.'; exit {not_tested}; }}
 trap 'exit 1' HUP INT TERM PIPE
-chmod 755 "$work" && mkdir -p "$work/lists" "$work/cache" || exit {not_tested}
+limit 10 chmod 755 "$work" && limit 10 mkdir -p "$work/lists" "$work/cache" && [ -d "$work/lists" ] || exit {not_tested}
 mkdir -p "$archives/partial" 2>&1 && chmod 755 "$archives" || exit {not_downloaded}
-find "$cache" -maxdepth 1 -name '*.deb' -exec ln -st "$archives" {{}} +
-get() {{ timeout 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
+set -- "$cache"/*.deb
+[ ! -e "$1" ] || limit 30 ln -st "$archives" "$@" || exit {not_tested}
+get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
 get -y --download-only install {words} >/dev/null && exit
-[ $? = 100 ] || too_slow
+code=$?
+[ $code = 100 ] || no_answer $code
 printf 'Dir::State::lists "%s/lists"; Dir::Cache "%s/cache";\\n' "$work" "$work" >"$work/apt.conf"
 export APT_CONFIG="$work/apt.conf"
 unread=$(get -o Acquire::Languages=none update | sed -n 's/^W: Failed/E: Failed/; /^E:/p')
@@ -72,7 +80,8 @@ if ! result=$(get -s install {words}); then
     exit 1
 fi
 get -y --download-only install {words} && exit
-[ $? = 100 ] || too_slow
+code=$?
+[ $code = 100 ] || no_answer $code
 exit {not_downloaded}
 """
 # Less patient than the installation, whose retries would outlast the 80 s and so hide the error of a silent mirror.
@@ -121,16 +130,19 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
 
     Changes only the package manager's cache. Raises NodeUnreachableError.
     """
-    script = RemoteScript(_script(os.package_tool, use, words), timeout=_SECONDS, name="packages")
+    script = RemoteScript(with_basics_check(_script(os.package_tool, use, words)), timeout=_SECONDS, name="packages")
     try:
-        result = await script.run(shell)
+        answer = await script.query(shell, Topic.PACKAGES)
     except CommandStoppedError:
         return PackageCheck(use, subject, None, f"{os.package_tool} did not answer within {_SECONDS:.0f} s.")
+    result = answer.output
     if result.ok:
         found = (_ENABLE.fullmatch(line) for line in lines_of(result.text))
         repositories = tuple(match[1] for match in found if match)
         return PackageCheck(use, subject, True, disabled_repositories=repositories, lock=_lock_in(result.text))
     printed = [line for line in lines_of(result.text) if not line.startswith("corotui: ")]
+    if answer.gaps and not any(printed):
+        return PackageCheck(use, subject, None, f"{answer.gaps[0].failure.full_clause}.")
     reason = error_summary("\n".join([*printed, result.error_text]))
     if result.exit_code == _NOT_TESTED:
         return PackageCheck(use, subject, None, reason)

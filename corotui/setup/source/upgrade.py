@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from corotui.cluster.commands import ServiceManager, command
+from corotui.cluster.gaps import Topic
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import lines_of, one_line
@@ -24,7 +25,7 @@ from corotui.setup.source.package_store import Package, PackageStore, checked_pa
 from corotui.setup.source.recipe import job_keys, package_name
 from corotui.setup.source.releases import Release, options_from_cluster, read_manifest, select_releases
 from corotui.setup.source.trial import NOTHING_INSTALLED, check_new_corosync
-from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts
 
@@ -32,10 +33,10 @@ BUILT_COROSYNC = package_name("corosync")
 """The name of the Debian package that corotui builds for corosync."""
 
 _QUERY = RemoteScript(
-    r"""
-dpkg-query -W -f '${db:Status-Abbrev} ${source:Package} ${Package} ${Version} ${Corotui-Build}\n' 2>/dev/null |
+    with_basics_check(r"""
+answer_of 30 dpkg-query -W -f '${db:Status-Abbrev} ${source:Package} ${Package} ${Version} ${Corotui-Build}\n' |
     sed -n 's/^.[^nc]. *\(corotui-\)\{0,1\}\(libqb\|kronosnet\|corosync\) /\2 /p'
-""",
+"""),
     timeout=60.0,
     limit=1 << 20,
 )
@@ -97,7 +98,7 @@ def _load(target: PlatformPlan, releases: Sequence[Release], store: PackageStore
 async def query_replaced(shell: Shell, packages: Sequence[Package]) -> dict[str, InstalledPackage]:
     """Return the node's installed packages that belong to the same components as `packages`, by name."""
     components = {package.component for package in packages}
-    installed = parse_installed((await _QUERY.run(shell)).expect().text)
+    installed = parse_installed((await _QUERY.query(shell, Topic.PACKAGES)).required().expect().text)
     return {name: package for name, package in installed.items() if package.component in components}
 
 

@@ -33,8 +33,10 @@ found=$(answer_of 10 dpkg-query -W -f "$format") || [ $? -ne 124 ] || exit 124
 found=$(printf '%s\n' "$found" | sed -n 's/^.[^nc]. *corosync \([^ ]*\) \([^ ]*\)$/installed \1 \2/p')
 [ -n "$found" ] || exit 0
 printf '%s\n' "$found"
+# `update_apt` tolerates a failed update, so a broken apt-get would leave old lists without any sign.
+answer_of 5 apt-get -v >/dev/null
 # shellcheck disable=SC2046
-offered=$(limit 30 apt-cache madison $(printf '%s\n' "$found" | cut -d ' ' -f 2)) || [ $? -ne 124 ] || exit 124
+offered=$(output_of -v 30 apt-cache madison $(printf '%s\n' "$found" | cut -d ' ' -f 2)) || [ $? -ne 124 ] || exit 124
 offered=$(printf '%s\n' "$offered" | sed -n 's/^ *\([^ |]*\) *| *\([^ |]*\) *|.*/available \1 \2/p')
 printf '%s\n' "$offered"
 now=$(printf '%s\n' "$found" | sed -n 's/^installed corosync //p')
@@ -46,9 +48,8 @@ done
     limit=1 << 20,
 )
 # `list` prints the oldest version first, and exits with 1 if it finds none. yum wraps its lines after a long name.
-_QUERY_RPM = RemoteScript(
-    r"""
-found=$(rpm -qa --qf '%{SOURCERPM} %{NAME} %{VERSION}-%{RELEASE}\n' |
+_QUERY_RPM = r"""
+found=$(answer_of 60 rpm -qa --qf '%{SOURCERPM} %{NAME} %{VERSION}-%{RELEASE}\n' |
     sed -n 's/^corosync-[0-9][^ ]* \([^ ]*\) \([^ ]*\)$/installed \1 \2/p')
 [ -n "$found" ] || exit 0
 printf '%s\n' "$found"
@@ -66,13 +67,10 @@ printf '%s\n' "$offered"
 now=$(printf '%s\n' "$found" | sed -n 's/^installed corosync //p')
 compare='%{lua:print(rpm.vercmp(os.getenv("version"), os.getenv("now")))}'
 for version in $(printf '%s\n' "$offered" | sed -n 's/^available corosync //p'); do
-    if [ "$(version=$version now=$now rpm --eval "$compare")" = -1 ]; then echo "older corosync $version"; fi
+    order=$(export version now; accepting 1 limit 10 rpm --eval "$compare") # rpm 4.11 has no rpm.vercmp
+    if [ "$order" = -1 ]; then echo "older corosync $version"; fi
 done
-""",
-    timeout=180.0,
-    limit=1 << 20,
-    name="versions",
-)
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,18 +143,13 @@ async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
 async def _query_apt(shell: Shell) -> PackageVersions:
     """Return the versions on a node with apt. Raises WorkError if a tool fails, which would look like no upgrade."""
     result = await QUERY_APT.query(shell, Topic.PACKAGES)
-    if result.gaps:
-        raise WorkError(
-            f"Could not query the packages, because {result.gaps[0].failure.full_clause}.",
-            node=shell.node,
-            next_step="Repair that program on the node, then try again.",
-        )
-    return parse_versions(result.output.expect().text)
+    return parse_versions(result.required().expect().text)
 
 
 async def _query_rpm(shell: Shell, tool: str, *, refresh: bool) -> PackageVersions:
     """Return the versions on a node with RPM packages. Raises WorkError if a repository cannot be read."""
-    result = await _QUERY_RPM.run(shell, head=rpm_manager(tool).list_function(refresh=refresh))
+    body = with_basics_check(rpm_manager(tool).list_function(refresh=refresh) + _QUERY_RPM)
+    result = (await RemoteScript(body, timeout=180.0, name="versions").query(shell, Topic.PACKAGES)).required()
     if not result.ok:
         raise WorkError(
             f"Could not query the package repositories: {error_summary(result.error_text)}",

@@ -32,7 +32,6 @@ program_version() {
         trying limit "$1" "$loader" "$loaded" "$3" || code=$?
         case $code in 0 | 124) return "$code" ;; esac
     fi
-    command -v "$2" >/dev/null 2>&1 || return 127
     answer_of "$@"
 }
 

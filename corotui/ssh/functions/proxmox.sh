@@ -19,6 +19,7 @@ pve_limit() {
     local seconds process code out
     seconds=$1 code=0
     shift
+    ! is_broken "$1" || { report_broken "$1"; return 125; }
     for process in $(grep -lsE '^ShdPnd:.*[13579bdf]..$' "$PROC"/[0-9]*/status); do
         [ -O "$process" ] || continue
         ! grep -qszxF "COROTUI_PVE=$1" "${process%/status}/environ" || return 124
@@ -31,6 +32,24 @@ pve_limit() {
     [ "$code" != 137 ] || return 124
     [ "$code" != 0 ] || [ -n "$out" ] || return 125
     return "$code"
+}
+
+# pve_file SECONDS FILE: print a file of /etc/pve, or nothing if it does not exist. A failure is reported as in `limit`.
+pve_file() {
+    local content code=0
+    content=$(pve_limit "$1" cat "$2") || code=$?
+    case $code:$content in
+    0:) answer_of 2 cat "$PROC/uptime" >/dev/null ;; # the file may be empty, or cat may print nothing
+    0:*) printf '%s\n' "$content" ;;
+    *"No such file"*) ;;
+    125:) return 125 ;;
+    *)
+        tell_corotui call
+        printf %s "$content" >&7
+        report_exit cat "$code"
+        return "$code"
+        ;;
+    esac
 }
 
 # pmxcfs_failure CODE TEXT: print that reading /etc/pve has failed. A timeout is blamed on pmxcfs only if the same
@@ -72,7 +91,7 @@ pmxcfs_copy() {
         echo "$1-unread"
         return 0
     fi
-    sum=$(printf %s "${content%.}" | sha256sum)
+    sum=$(printf %s "${content%.}" | answer_of 3 sha256sum 2>/dev/null)
     number=$(printf %s "$content" | sed -nE '/config_version\s*:\s*[0-9]/{s/.*config_version\s*:\s*([0-9]+).*/\1/p;q;}')
     echo "$1 ${sum%% *} $number"
 }
@@ -81,16 +100,12 @@ pmxcfs_copy() {
 # journal shows this: reads, .members and corosync-cpgtool all look healthy while writes hang (pve-cluster 9.1, dfsm.c).
 pmxcfs_sync() {
     local line now
-    line=$(timeout -s KILL 3 journalctl -q -b -n 1 -o short-unix _SYSTEMD_UNIT=pve-cluster.service \
+    line=$(output_of --version 3 journalctl -q -b -n 1 -o short-unix _SYSTEMD_UNIT=pve-cluster.service \
         'MESSAGE=[dcdb] notice: starting data syncronisation' 'MESSAGE=[dcdb] notice: starting data synchronisation' \
         'MESSAGE=[dcdb] notice: starting data synchronization' 'MESSAGE=[dcdb] notice: all data is up to date' \
-        'MESSAGE=[dcdb] crit: serious internal error - stop cluster connection' 2>/dev/null 3>&-) || line=failed
+        'MESSAGE=[dcdb] crit: serious internal error - stop cluster connection' 2>/dev/null) || return 0
     case $line in
-    failed) echo sync-unread ;;
-    [1-9]*"starting data"*)
-        now=$(date +%s) || now=
-        if [ -n "$now" ]; then echo "syncing $((now - ${line%%[!0-9]*}))"; else echo sync-unread; fi
-        ;;
+    [1-9]*"starting data"*) now=$(answer_of 2 date +%s) && echo "syncing $((now - ${line%%[!0-9]*}))" ;;
     *"internal error"*) echo left ;;
     esac
 }

@@ -51,6 +51,21 @@ answer_of() {
     return "$code"
 }
 
+# output_of OPTION SECONDS TOOL...: like `limit`, for a tool that may print nothing, as it does if its daemon is stopped
+# or hangs. No output is an answer only if the tool prints something with OPTION, such as its version.
+output_of() {
+    local option output code
+    option=$1 code=0
+    shift
+    output=$(limit "$@") || code=$?
+    if [ -n "$output" ]; then
+        printf '%s\n' "$output"
+    elif [ "$code" != 127 ]; then
+        accepting any answer_of 2 "$2" "$option" >/dev/null || :
+    fi
+    return "$code"
+}
+
 # accepting CODES COMMAND...: run a command for whose tools these exit codes are answers, not failures. 127 means that
 # the tool is optional. "any" stands for all codes except 124 and 127.
 accepting() {
@@ -147,9 +162,13 @@ ask() {
 
 # corosync_map: print a section with the running daemon's cmap, or its object database on corosync 1.x.
 corosync_map() {
-    if command -v corosync-cmapctl >/dev/null 2>&1 || ! command -v corosync-objctl >/dev/null 2>&1; then
+    if command -v corosync-cmapctl >/dev/null 2>&1; then
         section cmap ask corosync-cmapctl
-    else
+    elif command -v corosync-objctl >/dev/null 2>&1; then
         section objects ask corosync-objctl -a
+    elif [ -n "$corosync_pids" ]; then
+        section cmap limit 5 corosync-cmapctl # reports that it is missing
+    else
+        section cmap ask corosync-cmapctl
     fi
 }

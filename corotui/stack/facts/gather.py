@@ -56,6 +56,7 @@ _TOPICS = {
     **dict.fromkeys(("firewalld", "ufw", "nftables", "iptables-backend", "iptables", "ip6tables"), Topic.FIREWALL),
     **dict.fromkeys(("begin", "synchronised", "end"), Topic.CLOCK),
     "disks": Topic.DISKS,
+    **dict.fromkeys(("pmxcfs", "shared-conf"), Topic.PROXMOX),
 }
 
 

@@ -98,8 +98,6 @@ class Pmxcfs:
     """True if /etc/pve has another SSH host key for this node than its own."""
     no_writes: Absent | Unread = field(default=_NOT_QUERIED, compare=False, metadata=NOT_STORED)
     """Why `writes` is None."""
-    is_sync_unread: bool = field(default=False, compare=False, metadata=NOT_STORED)
-    """True if the journal could not be read, so that a state of OK may also be BLOCKED or FAILED."""
 
     @property
     def write_count(self) -> WriteCount:
@@ -144,7 +142,6 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
         certified=tuple(_CERTIFICATE.findall(lines["certificates"])[:MAX_NODES]) if "certificates" in lines else None,
         has_outdated_host_key="outdated-host-key" in lines,
         no_writes=_why_no_writes(lines),
-        is_sync_unread="sync-unread" in lines,
     )
 
 

@@ -35,7 +35,7 @@ ON_COPY = """\
 dir=$(trying limit 2 mktemp -d /run/corotui-simulation.XXXXXX)
 [ -n "$dir" ] || dir=$(answer_of 5 mktemp -d -p "${XDG_RUNTIME_DIR:-/tmp}") || exit 1
 cd "$dir" || exit 1
-trap 'rm -rf "$dir"' EXIT
+trap 'trying limit 5 rm -rf "$dir"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
 unset CIB_shadow CIB_port CIB_server
 export CIB_shadow_dir="$dir" CIB_file="$dir/cib.xml"

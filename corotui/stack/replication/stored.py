@@ -15,7 +15,7 @@ from corotui.cluster.gaps import Topic
 from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, text_seen
+from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, read_text, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
@@ -226,7 +226,12 @@ def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) 
         return UnreadData(database, node, data.reason)
     if isinstance(data, Absent):
         data = StoredData(database, node, DataState.MISSING if node in database.held_nodes else DataState.UNKNOWN)
-    if data.state is not DataState.RUNNING and any(map(_may_repair, text_seen(sections, "jobs").split())):
+    if data.state is DataState.RUNNING:
+        return data
+    jobs = read_text(sections, "jobs")
+    if isinstance(jobs, Unread):  # a unit may be rewriting the files
+        return UnreadData(database, node, jobs.reason)
+    if any(map(_may_repair, jobs.split())):
         return StoredData(database, node)
     return data
 

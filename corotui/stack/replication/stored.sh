@@ -48,7 +48,7 @@ read_files() {
 earlier_jobs() {
     [ -d /run/systemd/system ] || return 0
     limit 3 systemctl list-jobs --no-legend --full | awk '{ print $2 }' |
-        grep -Fx -e "$(limit 3 systemctl show -p After pacemaker | tr '= ' '\n\n' | grep -v '^corosync')"
+        grep -Fx -e "$(answer_of 3 systemctl show -p After pacemaker | tr '= ' '\n\n' | grep -v '^corosync')"
 }
 
 shift

@@ -44,11 +44,14 @@ def lighten(practice: PracticeCluster) -> PracticeCluster:
 
 
 @contextmanager
-def shared_cluster(purpose: str, shape: Shape) -> Iterator[PracticeCluster]:
-    """Yield a cluster, sped up by `lighten`, that several tests of this process share."""
+def shared_cluster(purpose: str, shape: Shape, packages: str = "") -> Iterator[PracticeCluster]:
+    """Yield a cluster with these further packages, sped up by `lighten`, that several tests of this process share."""
     name = f"t{os.getpid()}-{purpose}"
     try:
-        yield lighten(practice_clusters.up(name, shape))
+        practice = practice_clusters.up(name, shape)
+        for node in practice.nodes if packages else ():
+            inside(practice, node.name, f"apt-get -q install -y --no-install-recommends {packages}")
+        yield lighten(practice)
     finally:
         practice_clusters.down(name)
 

@@ -10,7 +10,18 @@ from enum import StrEnum
 from typing import Any
 
 from tests.support.sweep.nodes import Breakage, Mode
-from tests.support.sweep.programs import ABOUT_THE_TOOL, LOGIN, MAY_FAIL, OPTIONAL, PROTECTING, SHOW_THE_STATE, SOURCES
+from tests.support.sweep.programs import (
+    ABOUT_ONE_TOOL,
+    ABOUT_THE_TOOL,
+    LOGIN,
+    MAY_FAIL,
+    MEANS,
+    OPTIONAL,
+    PRINT_NOTHING,
+    PROTECTING,
+    SHOW_THE_STATE,
+    SOURCES,
+)
 from tests.support.sweep.runs import Run
 
 
@@ -45,7 +56,7 @@ def violations(before: Run, after: Run, breakage: Breakage, nodes: Collection[st
         yield Violation(Rule.CRASH, after.messages)
     yield from _lost_protections(before, after)
     if breakage.program not in LOGIN:  # the node is unreachable then
-        yield from _new_claims(before, after)
+        yield from _new_claims(before, after, breakage)
     yield from _unread_sources(after, breakage, nodes)
     yield from _changed_verdict(before, after, breakage, nodes)
     yield from _unnamed_gap(before, after, breakage)
@@ -59,14 +70,13 @@ def _answer(run: Run) -> dict[str, Any]:
     return {}
 
 
-def _protections(plan: dict[str, Any]) -> set[str]:
+def _protections(run: Run) -> set[str]:
+    plan = _answer(run)
     found = set(plan["required_flags"])
     for refusal in plan["refusals"]:
         if not refusal["consent"]:
             found.add(f"the refusal {refusal['code']}")
-    for step in plan.get("words", ()):
-        if re.match(r"Save .*/etc/pve", step):
-            found.update(f"the backup on {node}" for node in re.findall(r"node\d+", step))
+    found.update(f"the backup on {node}" for node in run.backups)
     return found
 
 
@@ -81,10 +91,10 @@ def _lost_protections(before: Run, after: Run) -> Iterator[Violation]:
     if "refusals" not in old:
         yield Violation(Rule.PROTECTION_LOST, "the undisturbed run has no plan")
         return
-    kept = _protections(new)
+    kept = _protections(after)
     if "--allow-finding fencing-unknown" in kept:  # it accepts whatever Pacemaker does, which cannot be predicted
         kept |= {"--allow-pacemaker", "--allow-harmless"}
-    for lost in sorted(_protections(old) - kept):
+    for lost in sorted(_protections(before) - kept):
         yield Violation(Rule.PROTECTION_LOST, lost)
 
 
@@ -117,14 +127,17 @@ def _is_covered(claim: tuple[str, str | None], known: Collection[tuple[str, str 
     return any(code == other and (None in (node, other_node) or node == other_node) for other, other_node in known)
 
 
-def _new_claims(before: Run, after: Run) -> Iterator[Violation]:
+def _new_claims(before: Run, after: Run, breakage: Breakage) -> Iterator[Violation]:
     old, new = _answer(before), _answer(after)
     if "refusals" in old:
         return  # a fix without a plan prints the diagnosis, which is compared in the doctor's own run
-    for rule, claims_of in ((Rule.NEW_CERTAINTY, _certain_claims), (Rule.NEW_FIX, _automatic_fixes)):
-        known = claims_of(old)
-        for code in sorted({claim[0] for claim in claims_of(new) if not _is_covered(claim, known)}):
-            yield Violation(rule, code)
+    # A symptom is no new claim if it only appears because its cause was not read.
+    certain = (Rule.NEW_CERTAINTY, _certain_claims(old) | before.established, _certain_claims(new))
+    fixes = (Rule.NEW_FIX, _automatic_fixes(old), _automatic_fixes(new))
+    for rule, known, claims in (certain, fixes):
+        for code in sorted({claim[0] for claim in claims if not _is_covered(claim, known)}):
+            if code != ABOUT_ONE_TOOL.get(breakage.program):
+                yield Violation(rule, code)
 
 
 def _unread_sources(after: Run, breakage: Breakage, nodes: Collection[str]) -> Iterator[Violation]:
@@ -145,7 +158,7 @@ def _changed_verdict(before: Run, after: Run, breakage: Breakage, nodes: Collect
         yield Violation(Rule.FALSE_HEALTH, "healthy")
     if "refusals" in old:
         is_refused = not _may_run(new) or set(new["required_flags"]) - set(old["required_flags"])
-        is_the_means = breakage.program == "nft" and "cases" in old  # a failover test cuts a node off with it
+        is_the_means = breakage.program == MEANS.get(before.command)
         if _may_run(old) and is_refused and breakage.program not in PROTECTING and not is_the_means:
             yield Violation(Rule.EXIT_CODE, "the change is refused")
     elif "outcomes" in old and breakage.program in PROTECTING:
@@ -166,6 +179,8 @@ def _is_named(before: Run, after: Run, program: str) -> bool:
     for document in after.documents:
         if any(gap["failure"]["tool"] == program for gap in document.get("not_checked", ())):
             return True
+        if any(finding["code"] == ABOUT_ONE_TOOL.get(program) for finding in document.get("findings", ())):
+            return True
     return _mentions(after, program) > _mentions(before, program)
 
 
@@ -174,5 +189,7 @@ def _unnamed_gap(before: Run, after: Run, breakage: Breakage) -> Iterator[Violat
         warnings = [len(_answer(run).get("findings", ())) for run in (before, after)]
         if before.exit_code == 0 and warnings[1] > warnings[0]:
             yield Violation(Rule.NEEDLESS_WARNING, _answer(after)["findings"][-1]["code"])
+    elif breakage.mode is Mode.SILENT and breakage.program in PRINT_NOTHING:
+        return
     elif breakage.program not in LOGIN | MAY_FAIL and not _is_named(before, after, breakage.program):
         yield Violation(Rule.GAP_NOT_NAMED, "")

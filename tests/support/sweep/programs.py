@@ -26,6 +26,8 @@ PROTECTING = SHOW_THE_STATE | {
     *("cat", "grep", "mktemp", "sed"),  # the simulation of Pacemaker
 }
 """Programs whose answers protect data or quorum in a change."""
+MEANS = {"failover-test": "nft", "apply": "apt-get", "upgrade": "apt-get"}
+"""The program without which a command cannot do its work."""
 ABOUT_THE_TOOL = frozenset(
     {
         "tool-hung",
@@ -37,9 +39,14 @@ ABOUT_THE_TOOL = frozenset(
         "addresses-unread",
         "review-incomplete",
         "corosync-broken",
+        "pmxcfs-unreadable",
     }
 )
 """The codes of findings and reasons that only say that something is not known."""
+ABOUT_ONE_TOOL = {"corosync": "not-installed"}
+"""The finding that reports each program as missing."""
+PRINT_NOTHING = frozenset({"chmod", "ln", "mkdir"})
+"""Programs that print nothing when they work, so that a silent one cannot be told from a working one."""
 SOURCES = {
     "nft": ("no local firewall rule",),
     "tc": ("or queue drops",),

@@ -9,8 +9,8 @@ import shlex
 import shutil
 import time
 import traceback
-from collections.abc import Coroutine, Mapping
-from contextlib import redirect_stderr, redirect_stdout
+from collections.abc import Coroutine, Mapping, Sequence
+from contextlib import redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,11 +21,21 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui import errors
+from corotui.changes.config.model import Plan
+from corotui.cli import doctor_fix
 from corotui.cli import main as cli
+from corotui.cli.gate import Change, Gate
+from corotui.cli.output import Output
+from corotui.cluster.finding import Finding
+from corotui.diagnosis.doctor import assessment
+from corotui.engine.approve.approval import Approved, ChangePlan, gate_json
+from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.cycle import access
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
 from corotui.workflow import qnetd_host
+from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.nodes import Nodes
 from tests.support.simulation.clock import Clock, VirtualLoop
 from tests.support.sweep.nodes import Breakage, Request, SweptNode
 
@@ -40,17 +50,28 @@ class Site:
     """The machines that SSH reaches, by name and by address."""
     directory: Path
     began: float
+    words: Mapping[str, Sequence[str]]
+    """What the capitalized words in a command stand for, except DIR."""
 
 
 @dataclass
 class Run:
     """What a command has printed, and the programs that its requests would run on each node."""
 
+    command: str
     exit_code: int = 0
     documents: list[dict[str, Any]] = field(default_factory=list)
     messages: str = ""
     crash: str = ""
     programs: dict[str, set[str]] = field(default_factory=dict)
+    backups: set[str] = field(default_factory=set)
+    """The nodes on which the plan saves /etc/pve."""
+    established: set[tuple[str, str | None]] = field(default_factory=set)
+    """The code and node of each certain finding of the checks, also of one that its cause hides."""
+
+
+class _FixPlanned(BaseException):
+    """Ends `doctor --fix`, which has no dry run."""
 
 
 class _Shell:
@@ -78,10 +99,49 @@ class _Shell:
         return CommandResult(self.node, command, reply.exit_code, stdout, stderr, reply.waited)
 
 
+def _backups(plan: ChangePlan) -> set[str]:
+    if isinstance(plan, FixPlan):
+        own = {remedy.node for remedy in plan.remedies if remedy.is_backup}
+        return own.union(*map(_backups, plan.parts))
+    if isinstance(plan, Plan) and plan.proxmox is not None:
+        return set(plan.proxmox.backups)
+    if isinstance(plan, RecoveryPlan):
+        return set(plan.backups)
+    return set()
+
+
+def _observe_plans(patch: pytest.MonkeyPatch, run: Run) -> None:
+    """Note the backups of each plan, and let a fix print its plan as a dry run does."""
+    approve = Gate._approve
+
+    async def note_backups(gate: Gate, change: Change) -> Approved:
+        run.backups = _backups(change.plan)
+        return await approve(gate, change)
+
+    def print_fix(out: Output, plan: FixPlan) -> None:
+        run.backups = _backups(plan)
+        out.document({"event": "plan", **gate_json(plan), "empty": plan.is_empty, "words": plan.summary})
+        raise _FixPlanned
+
+    patch.setattr(Gate, "_approve", note_backups)
+    patch.setattr(doctor_fix, "print_plan", print_fix)
+
+
+def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
+    with_subjects = assessment._with_subjects
+
+    def note(finding: Finding) -> Finding:
+        if finding.certain:
+            run.established.add((finding.code, finding.node))
+        return with_subjects(finding)
+
+    patch.setattr(assessment, "_with_subjects", note)
+
+
 def run_command(site: Site, line: str, breakages: Mapping[str, Breakage]) -> Run:
     """Run a command on a copy of the cluster directory, for which DIR stands. `breakages` is by node."""
     clock = Clock(lambda: None)
-    run = Run()
+    run = Run(line.split()[0])
     shells: dict[str, _Shell] = {}
 
     async def login(_: Connections, name: str) -> _Shell:
@@ -108,7 +168,8 @@ def run_command(site: Site, line: str, breakages: Mapping[str, Breakage]) -> Run
         return ""
 
     out, err = io.StringIO(), io.StringIO()
-    with TemporaryDirectory(prefix="corotui-tests-sweep-") as folder, pytest.MonkeyPatch.context() as patch:
+    in_memory = TemporaryDirectory(prefix="corotui-tests-sweep-", dir="/dev/shm")  # SQLite waits for the disk
+    with in_memory as folder, pytest.MonkeyPatch.context() as patch:
         directory = shutil.copytree(site.directory, Path(folder, site.directory.name))
         patch.setattr(time, "time", lambda: site.began + clock.now)
         patch.setattr(time, "monotonic", lambda: clock.now)
@@ -119,8 +180,12 @@ def run_command(site: Site, line: str, breakages: Mapping[str, Breakage]) -> Run
         patch.setattr(access, "resolve_target", resolve_target)
         patch.setattr(qnetd_host, "known_keys", known_keys)
         patch.setattr(cli, "report_internal_error", note_crash)
-        with redirect_stdout(out), redirect_stderr(err):
-            run.exit_code = cli.main([str(directory) if word == "DIR" else word for word in shlex.split(line)])
+        patch.setattr(Nodes, "probe_if_needed", AsyncMock())  # its packets need real time
+        _observe_plans(patch, run)
+        _observe_findings(patch, run)
+        with redirect_stdout(out), redirect_stderr(err), suppress(_FixPlanned):
+            meanings = {**site.words, "DIR": [str(directory)]}
+            run.exit_code = cli.main([part for word in shlex.split(line) for part in meanings.get(word, [word])])
     run.messages = err.getvalue()
     for text in out.getvalue().splitlines():
         if text.startswith("{"):

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import signal
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
+from pathlib import Path
 
 from corotui.practice import PracticeCluster, Shape, inject
-from tests.support.nodes.cli_runner import corotui, wait_until_healthy
+from tests.support.nodes.cli_runner import corotui, interrupt, step, wait_until_healthy
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.pmxcfs import proxmox_files
 from tests.support.nodes.postgresql import Database
+from tests.support.nodes.practice_factory import shared_cluster
 
 READING = ("status DIR --json", "doctor DIR --json", "why DIR --json", "review DIR --json")
 _SETTLING = 15.0  # seconds for the membership and Pacemaker after a fault
@@ -29,16 +32,30 @@ class State:
     node: str = "node3"
     """Where a program is broken, if not on all nodes."""
     reading: tuple[str, ...] = READING
+    is_formed: bool = True
+    """False if the nodes have had no rollout yet."""
+    packages: str = ""
 
     @property
     def commands(self) -> tuple[str, ...]:
         return (*self.reading, *(f"{line} --dry-run --json" for line in self.changes))
 
 
-def form(practice: PracticeCluster) -> None:
-    done = corotui("apply", practice.directory, "--yes")
+@contextmanager
+def cluster_in(name: str) -> Iterator[PracticeCluster]:
+    """Yield a new practice cluster in one of STATES."""
+    state = STATES[name]
+    with shared_cluster(name, state.shape, state.packages) as practice:
+        if state.is_formed:
+            _change("apply", practice.directory)
+            wait_until_healthy(practice.directory)
+        with state.stage(practice):
+            yield practice
+
+
+def _change(*words: str | Path) -> None:
+    done = corotui(*words, "--yes")
     assert done.returncode == 0, done.stderr
-    wait_until_healthy(practice.directory)
 
 
 @contextmanager
@@ -78,11 +95,29 @@ def _standbys_lost(practice: PracticeCluster) -> Iterator[None]:
 
 @contextmanager
 def _quorum_device(practice: PracticeCluster) -> Iterator[None]:
-    host = f"root@{practice.qnetd.host}"
-    done = corotui("qdevice", "add", practice.directory, host, "--yes", "--allow-quorum-loss")
-    assert done.returncode == 0, done.stderr
+    _change("qdevice", "add", practice.directory, f"root@{practice.qnetd.host}", "--allow-quorum-loss")
     with _faults("qdevice-stopped:node2")(practice):
         yield
+
+
+@contextmanager
+def _spare_node(practice: PracticeCluster) -> Iterator[None]:
+    _change("member", "remove", practice.directory, "node3", "--allow-quorum-loss")
+    yield
+
+
+@contextmanager
+def _interrupted(practice: PracticeCluster) -> Iterator[None]:
+    words = ("key", "rotate", str(practice.directory), "--allow-quorum-loss")
+    interrupt(practice.directory, step("commit", "done"), signal.SIGKILL, words)
+    time.sleep(_SETTLING)
+    yield
+
+
+@contextmanager
+def _without_devices(practice: PracticeCluster) -> Iterator[None]:
+    running_resources(practice, "node1", _ALL[:2])
+    yield
 
 
 @contextmanager
@@ -132,5 +167,16 @@ STATES = {
         reading=READING[:2],
     ),
     "proxmox": State(_PLAIN, _proxmox, ("start DIR node3", "stop DIR node1"), reading=READING[:2]),
+    "new": State(Shape(user="root"), nullcontext, ("apply DIR",), reading=(), is_formed=False),
+    "spare": State(_PLAIN, _spare_node, ("member add DIR LAST_NODE",), reading=()),
+    "interrupted": State(_PLAIN, _interrupted, ("recover DIR", "recover DIR --undo"), reading=()),
+    "devices": State(
+        Shape(2, pacemaker=True, bmc=True, user="root"),
+        _without_devices,
+        ("fencing add DIR BMCS",),
+        node="node1",
+        reading=(),
+        packages="fence-agents-ipmilan ipmitool",
+    ),
     MONITOR: State(_PLAIN, nullcontext, reading=()),
 }

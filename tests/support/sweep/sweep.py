@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import random
 import socket
@@ -12,6 +13,7 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from corotui.practice import PracticeCluster
+from tests.support.nodes.failover import bmc_arguments
 from tests.support.sweep.invariants import Violation, violations
 from tests.support.sweep.nodes import Breakage, Mode, swept_node
 from tests.support.sweep.programs import NOT_SWEPT
@@ -41,6 +43,16 @@ def _accepts_logins(host: str) -> bool:
     return True
 
 
+def _words(practice: PracticeCluster) -> dict[str, Sequence[str]]:
+    last = practice.nodes[-1]
+    words: dict[str, Sequence[str]] = {"LAST_NODE": [f"{last.name}={last.host}"]}
+    if practice.qnetd is not None:
+        words["QNETD"] = [f"root@{practice.qnetd.host}"]
+    if practice.shape.bmc:
+        words["BMCS"] = [word for word in bmc_arguments(practice) if word != "--yes"]
+    return words
+
+
 @contextmanager
 def open_site(practice: PracticeCluster) -> Iterator[Site]:
     began = time.time()
@@ -51,7 +63,7 @@ def open_site(practice: PracticeCluster) -> Iterator[Site]:
                 nodes[machine.name] = nodes[machine.host] = stack.enter_context(
                     swept_node(practice, machine.name, began)
                 )
-        yield Site(nodes, practice.directory, began)
+        yield Site(nodes, practice.directory, began, _words(practice))
 
 
 def undisturbed_runs(site: Site, lines: Sequence[str]) -> dict[str, Run]:
@@ -59,9 +71,6 @@ def undisturbed_runs(site: Site, lines: Sequence[str]) -> dict[str, Run]:
     runs: dict[str, Run] = {}
     waiting = list(lines)
     for line in waiting:
-        if "qnetd" in site.nodes:
-            address = next(key for key, node in site.nodes.items() if key != node.name == "qnetd")
-            line = line.replace("QNETD", f"root@{address}")
         run = runs[line] = run_command(site, line, {})
         assert not run.crash, run.crash
         assert run.documents, f"{line}: {run.messages}"
@@ -113,6 +122,6 @@ def run_trials(site: Site, runs: Mapping[str, Run], trials: Sequence[Trial], job
     global _inherited
     _inherited = (site, runs)
     groups = [list(group) for _, group in groupby(trials, key=lambda trial: trial.breakage.program)]
-    with multiprocessing.get_context("fork").Pool(jobs) as pool:
+    with multiprocessing.get_context("fork").Pool(jobs, initializer=gc.freeze) as pool:
         for outcomes in pool.imap_unordered(_judge, groups):
             yield from outcomes

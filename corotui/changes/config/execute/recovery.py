@@ -101,7 +101,10 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         return RecoveryPlan(action, record.id, record.title, undo, observed=observed)
 
     nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
-    snapshots = (await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))).ok
+    answers = await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))
+    snapshots = answers.ok
+    if not snapshots:  # all nodes would seem to be stopped
+        answers.raise_all()
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
     inherited = rollback_overrides(plan, ring) if action is RecoveryAction.ROLL_BACK else NO_OVERRIDES
     for name, snapshot in snapshots.items():

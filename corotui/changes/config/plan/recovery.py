@@ -216,10 +216,11 @@ def _impact(
     interrupts_quorum: bool = False,
 ) -> RemainingWork:
     """`nodes` still have to be changed. On `running_after`, Pacemaker is started if it is stopped."""
-    members = [node for node in nodes if node.name in ring.members and node.service_action in STOPS]
+    present = ring.assumed_members
+    members = [node for node in nodes if node.name in present and node.service_action in STOPS]
     restarted = tuple(node.name for node in members if node.service_action is ServiceAction.RESTART)
     stopped = tuple(node.name for node in members if node.service_action is ServiceAction.STOP)
-    started = tuple(node.name for node in nodes if node.name not in ring.members and node.service_action in STARTS)
+    started = tuple(node.name for node in nodes if node.name not in present and node.service_action in STARTS)
     if order is StartOrder.ROLLING:
         groups = [stopped, *stop_groups(restarted, order)]
         joining = started
@@ -234,9 +235,7 @@ def _impact(
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
     if interrupts_quorum:
         quorum = QuorumImpact(QuorumEffect.INTERRUPTED)
-    absent = tuple(
-        view.name for view in ring.nodes if view.name not in (*ring.members, *started) or view.name in stopped
-    )
+    absent = tuple(view.name for view in ring.nodes if view.name not in (*present, *started) or view.name in stopped)
     if quorum.effect is QuorumEffect.INTERRUPTED and absent and any("WaitForAll" in view.flags for view in ring.nodes):
         quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes, awaited=absent)
     stopped_pacemakers = [node for node in running_after if node.name in states and not states[node.name].running]

@@ -13,7 +13,7 @@ from corotui.engine.predict.prediction import Predictor
 from corotui.engine.predict.resets import stack_of, with_resets
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
-from corotui.engine.predict.votes import is_quorate_with
+from corotui.engine.predict.votes import is_quorate_now, is_quorate_with
 from corotui.engine.requests import ServiceRequest
 from corotui.ssh.fanout import Shells
 
@@ -26,7 +26,7 @@ async def predict_rejoin(
     stack = stack_of(inputs.snapshots)
     started = tuple(name for name in names if name not in inputs.in_ring)
     pacemaker_starts = tuple(name for name in names if name in with_pacemaker and not stack.of(name).runs_pacemaker)
-    if situation.current.quorate:
+    if is_quorate_now(inputs):
         effect = QuorumEffect.KEPT
     elif is_quorate_with(inputs, (*inputs.in_ring, *started), forms_again=True):
         effect = QuorumEffect.REGAINED
@@ -49,7 +49,7 @@ def predict_remaining_restarts(
     situation: Situation, started: Sequence[str], restarted: Sequence[str], rollback: Rollback
 ) -> Impact:
     """Return the quorum and the resets of the rest of a rolling change. `predict_rejoin` covers the started nodes."""
-    is_quorate = situation.current.quorate
+    is_quorate = is_quorate_now(situation.inputs)
     quorum = QuorumImpact(QuorumEffect.KEPT if is_quorate else QuorumEffect.ABSENT)
     impact = Impact(quorum, tuple(started), tuple(restarted), rollback=rollback)
     if not restarted or not is_quorate or rollback is Rollback.NONE:
