@@ -74,3 +74,32 @@ def test_apt_gets_its_environment_from_one_definition() -> None:
     actions = "(install|remove|purge|-i)"
     assert files_with(rf'command\("(apt-get|apt|dpkg)",.*"{actions}"') == set()
     assert files_with(rf"\b(apt-get|apt|dpkg) (-[qy] )*{actions} ") == set()
+
+
+def test_no_new_parser_takes_the_text_of_a_failed_query() -> None:
+    """A new parser uses `read_text` or `read_section`. These read logs, or check the sections' failures themselves."""
+    assert files_with(r"\btext_seen\b") == {
+        "changes/config/inventory.py",
+        "changes/reboot/version_query.py",
+        "diagnosis/doctor/archived_conditions.py",
+        "diagnosis/doctor/injected_fault.py",
+        "diagnosis/doctor/network_state.py",
+        "diagnosis/doctor/pacemaker/gather.py",
+        "diagnosis/doctor/part_findings.py",
+        "diagnosis/resets/proxmox.py",
+        "diagnosis/resets/query.py",
+        "diagnosis/review/gather.py",
+        "engine/nodes/service.py",
+        "engine/nodes/snapshot.py",
+        "engine/record/unfinished.py",
+        "monitor/history/fill.py",
+        "monitor/node_report.py",
+        "monitor/proxmox_ha.py",
+        "monitor/qdevice.py",
+        "monitor/qnetd.py",
+        "monitor/stability/activity.py",
+        "ssh/remote_script.py",
+        "stack/pacemaker/query.py",
+        "stack/power/runner.py",
+        "stack/replication/stored.py",
+    }

@@ -210,7 +210,8 @@ device_certificate() {
 device_log() {
     [ -d /run/systemd/system ] || return 127
     [ "$journal_state" != failed ] || return 125
-    limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 80
+    output_of --version 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service |
+        tail -n 80
 }
 # Every distribution that ships corosync has bash, which can open a TCP connection.
 device_reach() {
@@ -227,6 +228,7 @@ device_tool() {
 # After a failed connection attempt, the state is "Connect failed" instead.
 device_is_connecting() { printf '%s\n' "$device_status" | grep -q '^State:.*Connecting'; }
 device_status=
+silent= # an earlier timeout of another tool says nothing about the daemon
 device_map=$(ask corosync-cmapctl quorum.device.)
 case $device_map in *quorum.device.* | *CS_ERR*) ;; *) device_map= ;; esac
 section device-unit device_unit

@@ -32,13 +32,13 @@ SCRIPT = FramedScript(
     rf"""
 user=$(answer_of 3 systemctl show corosync-qnetd.service -p User | sed 's/^User=//')
 journal() {{
-    limit 5 journalctl -q --no-pager -o short-iso -n {_MAX_JOURNAL_LINES} -u corosync-qnetd.service
+    output_of --version 5 journalctl -q --no-pager -o short-iso -n {_MAX_JOURNAL_LINES} -u corosync-qnetd.service
 }}
 # Root can read a database that the daemon's user cannot.
 certificate() {{
     local tool_name
     set -- certutil -L -d {DATABASE} -n "QNetd Cert"
-    if [ -n "$user" ] && command -v setpriv >/dev/null; then
+    if [ -n "$user" ] && accepting 127 answer_of 2 setpriv --version >/dev/null; then
         set -- setpriv --reuid="$user" --regid="$(id -g -- "$user")" --init-groups "$@"
     fi
     tool_name=certutil

@@ -65,6 +65,46 @@ async def test_accepted_exit_code_is_an_answer(install, codes, body):
     assert not gaps
 
 
+@pytest.mark.parametrize("kind", [*BEHAVIORS, FailureKind.MISSING])
+async def test_tool_that_may_print_nothing_is_unread_if_it_prints_no_help_either(install, kind):
+    if kind in BEHAVIORS:
+        install("probe", BEHAVIORS[kind])
+    _, gaps = await run('section clients accepting "any 124" output_of -h 1 probe\n')
+    assert [(gap.failure.tool, gap.failure.kind) for gap in gaps] == [("probe", kind)]
+
+
+@pytest.mark.parametrize("code", [0, 1])
+async def test_no_output_of_a_tool_that_prints_its_help_is_an_answer(install, code):
+    install("probe", f'[ "$1" != -h ] || echo usage; exit {code}')
+    sections, gaps = await run("section clients accepting any output_of -h 1 probe\n")
+    assert (read_text(sections, "clients"), sections["clients"].exit_code, gaps) == ("", code, ())
+
+
+@pytest.mark.parametrize(("content", "text"), [("{}", "{}"), ("", ""), (None, "")])
+async def test_missing_or_empty_file_of_proxmox_is_an_answer(tmp_path, content, text):
+    if content is not None:
+        (tmp_path / "status").write_text(content)
+    sections, gaps = await run(f"section file pve_file 5 {tmp_path}/status\n")
+    assert (read_text(sections, "file"), gaps) == (text, ())
+
+
+@pytest.mark.parametrize("checks_basics", [True, False])
+@pytest.mark.parametrize("kind", [FailureKind.FAILED, FailureKind.SILENT])
+async def test_file_of_proxmox_is_unread_if_cat_is_broken(install, tmp_path, kind, checks_basics):
+    (tmp_path / "status").write_text("{}")
+    install("cat", BEHAVIORS[kind])
+    sections, gaps = await run(f"section file pve_file 5 {tmp_path}/status\n", checks_basics=checks_basics)
+    assert isinstance(read_text(sections, "file"), Unread)
+    assert [(gap.failure.tool, gap.failure.kind) for gap in gaps] == [("cat", kind)]
+
+
+async def test_required_answer_of_a_failed_tool_is_an_error(install):
+    install("probe", BEHAVIORS[FailureKind.SILENT])
+    result = await RemoteScript("answer_of 5 probe | cat\n").query(local(), Topic.PACKAGES)
+    with pytest.raises(WorkError):
+        result.required()
+
+
 async def test_accepted_code_does_not_outlast_its_call(install):
     install("probe", "exit 3")
     sections, _ = await run("section first accepting 3 limit 5 probe\nsection second limit 5 probe\n")

@@ -63,7 +63,8 @@ offers() {
     *) return 1 ;;
     esac
 }
-section installed accepting 127 program_version 5 pacemakerd --features
+[ -n "$(daemon_pids pacemakerd)" ] && absent= || absent=127
+section installed accepting "$absent" program_version 5 pacemakerd --features
 section running running_pacemaker
 section corosync running corosync -v
 [ -z "$2" ] || section offers offers "$2"

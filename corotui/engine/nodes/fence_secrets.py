@@ -28,7 +28,7 @@ _PRINT = "printf '%s\\n' "  # built into the shell, so the password is in no pro
 _READ = RemoteScript(
     f"""\
 for path in {SECRET_DIRECTORY}/*.sh; do
-  [ ! -f "$path" ] || {{ printf '%s\\0' "$path" && cat "$path" && printf '\\0'; }} || exit 1
+  [ ! -f "$path" ] || [ ! -s "$path" ] || {{ printf '%s\\0' "$path" && cat "$path" && printf '\\0'; }} || exit 1
 done
 """,
     name="read-fence-scripts",
@@ -72,9 +72,9 @@ def password_in(script: bytes) -> str | None:
 async def read_secret_scripts(shell: Shell) -> dict[str, bytes]:
     """Return the node's scripts by path. The caller must keep them in memory only."""
     result = await _READ.run(shell, purpose=Purpose.SECRET)
-    if not result.ok or result.truncated:
-        raise WorkError(f"Could not read the files in {SECRET_DIRECTORY}.", node=shell.node)
     parts = result.stdout.split(b"\0")
+    if not result.ok or result.truncated or not all(parts[1::2]):
+        raise WorkError(f"Could not read the files in {SECRET_DIRECTORY}.", node=shell.node)
     paths = [path.decode(errors="replace") for path in parts[0:-1:2]]
     return {path: script for path, script in zip(paths, parts[1::2], strict=False) if is_secret_path(path)}
 

@@ -335,7 +335,7 @@ cloud() {
     esac
 }
 
-has_pmxcfs() { is_proxmox || grep -qs " $ETC/pve fuse" "$PROC/mounts"; }
+has_pmxcfs() { is_proxmox || pmxcfs_mount; }
 
 # The first argument is the script's name, for process lists. "identity" selects only the facts that locate the nodes,
 # and "basics" only those that an everyday action needs.

@@ -277,6 +277,15 @@ async def test_recovery_inherits_overrides_of_interrupted_change(running: Machin
     assert (await running.recover()).status is RolloutStatus.DONE
 
 
+async def test_recovery_counts_the_restarts_although_quorum_was_not_read(running: Machines) -> None:
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await running.apply(STOPPED, at(kill, "commit", state="done", node=None), allow={Override.QUORUM})
+    for name in ("node1", "node2", "node3"):
+        running[name].install("corosync-quorumtool", "exit 1")
+    plan = await plan_recovery(Shells(running), running.directory)
+    assert (plan.impact.quorum.effect, len(plan.impact.restarted)) == ("interrupted", 3)
+
+
 async def test_recovery_needs_override_for_quorum_loss_that_was_not_approved(running: Machines) -> None:
     request = ServiceRequest("restart", ("node1", "node2"))
     plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, request)

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.diagnosis.resets.proxmox import ArmState, ProxmoxHa, parse_proxmox
 from corotui.ssh.remote_script import OutputSection
 
@@ -92,3 +93,14 @@ def test_blocked_mount_is_reported_as_unreadable() -> None:
     state = parse_proxmox({"proxmox-ha": OutputSection("Watchdog=active", 0)})
     assert (state.is_readable, state.is_armed) == (False, True)
     assert parse_proxmox({}) is None
+
+
+def test_watchdog_counts_as_armed_if_the_list_of_resources_was_not_read() -> None:
+    failed = OutputSection("0", 1, failures=(ToolFailure("cat", FailureKind.FAILED),))
+    state = parse_proxmox(
+        {
+            "proxmox-ha": OutputSection(f"Now={NOW}\nName=pve2", 0),
+            **dict.fromkeys(("ha-resources", "ha-manager", "ha-node"), failed),
+        }
+    )
+    assert (state.is_armed, state.is_readable) == (True, False)

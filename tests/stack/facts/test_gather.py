@@ -200,15 +200,15 @@ async def test_disks_section_has_one_row_per_directory(minimal_path: Path) -> No
     ("mount", "managers"),
     [
         # As on Proxmox VE, where pmxcfs is mounted at /etc/pve.
-        ("/dev/fuse {etc}/pve fuse rw,nosuid,nodev,relatime,user_id=0,group_id=0,allow_other 0 0", "proxmox"),
-        ("/dev/sda1 {etc}/pve ext4 rw 0 0", ""),
-        ("/dev/fuse {etc}/pve-other fuse rw 0 0", ""),
+        ("/dev/fuse /etc/pve fuse rw,nosuid,nodev,relatime,user_id=0,group_id=0,allow_other 0 0", "proxmox"),
+        ("/dev/sda1 /etc/pve ext4 rw 0 0", ""),
+        ("/dev/fuse /etc/pve-other fuse rw 0 0", ""),
     ],
 )
 async def test_proxmox_is_detected_by_its_mount(minimal_path: Path, tmp_path: Path, mount: str, managers: str) -> None:
     proc = fake_proc(tmp_path)
     etc = tmp_path / "etc"
-    (proc / "mounts").write_text(mount.format(etc=etc) + "\n")
+    (proc / "mounts").write_text(f"{mount}\n")
     (etc / "pve").mkdir(parents=True)
     found = await run_script(minimal_path, ("PROC=/proc", f"PROC={proc}"), ("ETC=/etc", f"ETC={etc}"))
     assert found["managers"].strip() == managers

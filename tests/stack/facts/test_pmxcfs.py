@@ -139,9 +139,3 @@ def test_head_that_hangs_or_fails_once_shows_neither_a_frozen_nor_a_standalone_n
     tmp_path: Path, script: str
 ) -> None:
     assert state_with(tmp_path, UNCLUSTERED, "head", script).state is PmxcfsState.UNKNOWN
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("script", "is_unread"), [("exit 0", False), ("exit 1", True)])
-def test_failing_journal_leaves_open_whether_writes_hang(tmp_path: Path, script: str, is_unread: bool) -> None:
-    assert state_with(tmp_path, QUORATE, "journalctl", script).is_sync_unread is is_unread

@@ -183,6 +183,16 @@ async def test_crashed_database_passes_only_while_a_unit_may_repair_it(code, job
     assert bool(fatal_starts(read_copies(found), {}, ["node1"]) or unchecked_starts(found, ["node1"])) == is_stopped
 
 
+async def test_stopped_database_is_unread_if_the_running_units_are() -> None:
+    def answer(request):
+        mark = mark_of(request.stdin)
+        text = f"{mark} begin jobs\n\n{mark} end jobs 124\n"
+        return Reply(f"{text}{mark} begin data-db\n{OUTPUTS['crashed-primary']}\n{mark} end data-db 0\n".encode())
+
+    [found] = await query_stored(Shells({"node1": FakeShell(answer, "node1")}), [PAF], {"node1": "node1"})
+    assert isinstance(found, UnreadData)
+
+
 @pytest.mark.parametrize(
     ("own", "source", "is_plain"),
     [

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from corotui.cli import exit_codes
 from tests.support.sweep.nodes import Breakage, Mode
 from tests.support.sweep.programs import (
     ABOUT_ONE_TOOL,
@@ -21,6 +22,7 @@ from tests.support.sweep.programs import (
     PROTECTING,
     SHOW_THE_STATE,
     SOURCES,
+    SYMPTOMS,
 )
 from tests.support.sweep.runs import Run
 
@@ -132,7 +134,8 @@ def _new_claims(before: Run, after: Run, breakage: Breakage) -> Iterator[Violati
     if "refusals" in old:
         return  # a fix without a plan prints the diagnosis, which is compared in the doctor's own run
     # A symptom is no new claim if it only appears because its cause was not read.
-    certain = (Rule.NEW_CERTAINTY, _certain_claims(old) | before.established, _certain_claims(new))
+    symptoms = {(SYMPTOMS[code], node) for code, node in before.established if code in SYMPTOMS}
+    certain = (Rule.NEW_CERTAINTY, _certain_claims(old) | before.established | symptoms, _certain_claims(new))
     fixes = (Rule.NEW_FIX, _automatic_fixes(old), _automatic_fixes(new))
     for rule, known, claims in (certain, fixes):
         for code in sorted({claim[0] for claim in claims if not _is_covered(claim, known)}):
@@ -156,6 +159,8 @@ def _changed_verdict(before: Run, after: Run, breakage: Breakage, nodes: Collect
     old, new = _answer(before), _answer(after)
     if old.get("healthy") is False and new.get("healthy") and not new.get("not_checked"):
         yield Violation(Rule.FALSE_HEALTH, "healthy")
+    if before.command == "doctor" and after.exit_code == exit_codes.USAGE:
+        return  # without its source, the finding that `--fix` names was not made
     if "refusals" in old:
         is_refused = not _may_run(new) or set(new["required_flags"]) - set(old["required_flags"])
         is_the_means = breakage.program == MEANS.get(before.command)

@@ -27,7 +27,9 @@ from corotui.cli import main as cli
 from corotui.cli.gate import Change, Gate
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding
-from corotui.diagnosis.doctor import assessment
+from corotui.diagnosis.doctor import assessment, case
+from corotui.diagnosis.doctor.incident_findings import incident_finding
+from corotui.diagnosis.incidents.model import Incident
 from corotui.engine.approve.approval import Approved, ChangePlan, gate_json
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.cycle import access
@@ -129,13 +131,20 @@ def _observe_plans(patch: pytest.MonkeyPatch, run: Run) -> None:
 
 def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
     with_subjects = assessment._with_subjects
+    with_incidents = case.with_incidents
 
     def note(finding: Finding) -> Finding:
         if finding.certain:
             run.established.add((finding.code, finding.node))
         return with_subjects(finding)
 
+    def note_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Sequence[Finding]:
+        for incident in incidents:
+            note(incident_finding(incident))
+        return with_incidents(findings, incidents, now)
+
     patch.setattr(assessment, "_with_subjects", note)
+    patch.setattr(case, "with_incidents", note_incidents)
 
 
 def run_command(site: Site, line: str, breakages: Mapping[str, Breakage]) -> Run:
