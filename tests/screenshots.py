@@ -10,7 +10,7 @@ The part "setup" starts three bare nodes with two links, builds a cluster from s
 and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
 reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
 The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead. The part "diagnosis"
-blocks a firewall under the overview.
+blocks a firewall under the overview, and then breaks nft.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
@@ -57,6 +57,7 @@ from tests.support.nodes.postgresql import Database, output_of
 from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_directory
 from tests.support.nodes.release_archives import local_mirror, rows_below_default
 from tests.support.nodes.ring_faults import RingFault
+from tests.support.nodes.ring_setup import inside
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -408,6 +409,11 @@ async def run_diagnosis(folder: Path) -> None:
             await camera.until(lambda state: bool(state.current_diagnosis and state.current_diagnosis.is_complete))
             await asyncio.sleep(2)
             await camera.take("overview-diagnosis")
+            inside(cluster, "node3", "ln -sf /bin/false /usr/local/sbin/nft")
+            await camera.press("d")
+            await camera.press("r")
+            await camera.until(lambda state: bool(state.diagnosis.gaps and state.diagnosis.is_complete))
+            await camera.take("doctor-not-checked")
     finally:
         practice.down(cluster.name)
 

@@ -63,13 +63,8 @@ fi
 section change change_state
 """,
     name="ring",
-    topics={
-        **OWN_GAPS,
-        "version": Topic.VERSION,
-        "stats": Topic.LINKS,
-        "pmxcfs": Topic.PROXMOX,
-        SECTION: Topic.CHANGES,
-    },
+    topics={**OWN_GAPS, "version": Topic.VERSION, "stats": Topic.LINKS, SECTION: Topic.CHANGES},
+    optional_topics={"pmxcfs": Topic.PROXMOX},
     checks_basics=False,
     reuse_shell=True,
 )

@@ -361,6 +361,8 @@ class FramedScript:
     """What is not checked if a section fails."""
     topics: Mapping[str, Topic | None] = field(default_factory=dict, hash=False)
     """The sections with another topic. With None, the parser finds and notes the gaps itself."""
+    optional_topics: Mapping[str, Topic] = field(default_factory=dict, hash=False)
+    """The same for sections that most nodes do not have. If the script ends before them, they are not named."""
     checks_basics: bool = True
     """Whether the basic tools are tested first, which takes a process for each. A frequent query avoids such tools."""
     seconds: float = 15.0
@@ -390,7 +392,7 @@ class FramedScript:
 
     def _gaps(self, node: str, sections: Mapping[str, OutputSection]) -> Iterator[QueryGap]:
         for name, section in sections.items():
-            topic = self.topics.get(name, self.topic)
+            topic = self.topics.get(name, self.optional_topics.get(name, self.topic))
             if topic is not None:
                 yield from (QueryGap(node, topic, problem) for problem in section.problems)
         last = next((section for section in sections.values() if section.exit_code is None), None)

@@ -110,7 +110,7 @@ class UnaskedDiagnosis(Operations):
     async def _try_diagnosis(self, symptoms: Symptoms) -> None:
         try:
             await self._diagnose()
-        except Exception as error:
+        except Exception as error:  # a bug here must not end the monitoring; see bug_log.py
             self._tried = (symptoms, time.monotonic())
             if not is_known_error(error):
                 self.bugs.record(_WORK, error)

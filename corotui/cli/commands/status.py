@@ -105,7 +105,8 @@ def state_line(state: CheckState, text: str) -> str:
 
 def _performance_data(ring: Ring) -> list[str]:
     """Return performance data as label=value;warning;critical;minimum;maximum. The range "3:" alerts below 3."""
-    data = [f"nodes={len(ring.members)};{ring.expected_count}:;;0;{ring.expected_count}"]
+    count = "U" if ring.is_quorum_unread else len(ring.members)  # U is an unknown value in performance data
+    data = [f"nodes={count};{ring.expected_count}:;;0;{ring.expected_count}"]
     running = [view for view in ring.nodes if view.reachable and view.running]
     voting = voting_view(ring)
     if voting is not None and voting.total_votes is not None and voting.expected_votes is not None:

@@ -110,7 +110,7 @@ class BackgroundQueries:
         review = None
         try:
             review = await self._workflow.resilience.review()
-        except Exception as error:
+        except Exception as error:  # a bug here must not end the exporter; see bug_log.py
             self._warn("the review", "The review failed", error)
         self.results = replace(self.results, review=review, reviewed_at=time.time())
         schedule.end(time.monotonic())
@@ -119,7 +119,7 @@ class BackgroundQueries:
         """Find the fencings that happened while the exporter was stopped or could not reach a node."""
         try:
             found = await self._workflow.ring.log_events.read(time.time() - _LOOK_BACK, nodes)
-        except Exception as error:
+        except Exception as error:  # as in `_review`
             self._warn(
                 "the search for earlier fencings", "Fencings may be missed, because the logs cannot be read", error
             )

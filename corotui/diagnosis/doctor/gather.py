@@ -268,7 +268,8 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
     except CorotuiError as error:
         topics = dict.fromkeys(facts_script().topics.values())
         gaps = tuple(gap_from(error, shell.node, topic) for topic in topics if topic)
-        note_gaps(shell.node, "facts", gaps)
+        if not isinstance(error, NodeUnreachableError):  # that is a finding of its own
+            note_gaps(shell.node, "facts", gaps)
         return NodeFacts("", 0.0, gaps=gaps)
 
 

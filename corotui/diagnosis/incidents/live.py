@@ -356,7 +356,7 @@ def _gaps(sections: Mapping[str, bytes], *, is_root: bool) -> Iterator[LogGap]:
         if is_cut or body.count(b"\n") >= MAX_LINES:
             yield LogGap(GapKind.TRUNCATED, title.removeprefix("file "))
     if "failed" in sections:
-        yield LogGap(GapKind.UNREADABLE, "journalctl failed or timed out")
+        yield LogGap(GapKind.UNREADABLE, "the query of the journal failed or timed out")
     if "volatile" in sections:
         yield LogGap(GapKind.VOLATILE_JOURNAL)
 

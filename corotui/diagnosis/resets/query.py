@@ -36,14 +36,15 @@ TOPICS = {
     "cib": Topic.CIB,
     "pacemaker-name": Topic.PACEMAKER,
     "pacemaker-status": Topic.PACEMAKER,
-    **dict.fromkeys(("pmxcfs", "proxmox-ha", "ha-resources", "ha-manager", "ha-node"), Topic.PROXMOX),
 }
 """The topics of SECTIONS."""
+PROXMOX_TOPICS = dict.fromkeys(("pmxcfs", "proxmox-ha", "ha-resources", "ha-manager", "ha-node"), Topic.PROXMOX)
 
 SCRIPT = FramedScript(
     f"section processes processes\n{SECTIONS}",
     name="stack",
     topics=TOPICS,
+    optional_topics=PROXMOX_TOPICS,
     seconds=SECONDS,
     limit=LIMIT,
     section_limit=LIMIT,
@@ -81,7 +82,7 @@ def _unreadable(sections: Mapping[str, OutputSection], node: NodeStack) -> Itera
     for name, query in (("sbd", StackQuery.SBD), ("dlm", StackQuery.DLM)):
         if name in sections and not _has_succeeded(sections, name):
             yield query
-    if "cib" in sections and node.cib is None:
+    if "cib" in sections and (node.cib is None or sections["cib"].failures):
         yield StackQuery.CIB
     if node.runs_pacemaker and node.status is None:
         yield StackQuery.STATUS

@@ -32,16 +32,17 @@ dlm_state() {
 }
 
 # configuration: print the CIB without its status section, which grows with the product of nodes and resources. Without
-# corosync, Pacemaker is stopped or about to exit, and its next start uses the copy on disk.
+# corosync, Pacemaker is stopped or about to exit, and its next start uses the copy on disk. If cibadmin fails, the CIB
+# counts as unread, but that copy still shows the resets that need a flag.
 configuration() {
-    local header
-    if [ -z "$pacemaker_pids" ] || [ -z "$corosync_pids" ]; then
+    local header body
+    if [ -n "$pacemaker_pids" ] && [ -n "$corosync_pids" ] &&
+        header=$(answer_of 10 cibadmin -Q --no-children --xpath /cib) &&
+        body=$(answer_of 10 cibadmin -Q -o configuration); then
+        printf '%s>\n%s\n</cib>\n' "${header%/>}" "$body"
+    else
         cat /var/lib/pacemaker/cib/cib.xml
-        return
     fi
-    header=$(answer_of 10 cibadmin -Q --no-children --xpath /cib) || return
-    printf '%s>\n' "${header%/>}"
-    answer_of 10 cibadmin -Q -o configuration && echo '</cib>'
 }
 
 if [ -e /etc/sysconfig/sbd ]; then

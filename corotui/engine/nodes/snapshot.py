@@ -89,6 +89,7 @@ section quorum quorum
     + PACEMAKER_SECTIONS,
     name="snapshot",
     topics={**stack_query.TOPICS, **OWN_GAPS, "quorum": None},
+    optional_topics=stack_query.PROXMOX_TOPICS,
     topic=Topic.FILES,
     seconds=stack_query.SECONDS,
     limit=stack_query.LIMIT,
@@ -217,6 +218,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
     running = daemons.processes(text("processes"))
     answer = sections.get("cmap") or sections.get("objects", MISSING_SECTION)
     stack = stack_query.parse_stack(sections)
+    cmap = tools.parse_map(text("cmap")) or tools.parse_objects(text("objects"))
     return NodeSnapshot(
         node=node,
         sums=file_scripts.parse_sums(text("sums")),
@@ -231,8 +233,8 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         started=max((process.started or 0 for process in running), default=0) or None,
         pacemaker=parse_pacemaker(sections, stack),
         stack=stack,
-        cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
-        is_silent=bool(running) and not (answer.is_complete and answer.exit_code == 0),
+        cmap=cmap,
+        is_silent=bool(running) and not (cmap and answer.is_complete and answer.exit_code == 0),
         device_votes=(quorum.device_votes or 0) if quorum is not None else 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),
     )

@@ -109,7 +109,7 @@ class StabilityWatch:
                 pause = _FOLLOW_UP if was_signaled else _ROUTINE
                 if was_signaled:
                     await asyncio.sleep(_SETTLE)
-        except Exception:
+        except Exception:  # the caller records the bug, and starts this loop again
             self._logged = None  # the stability is unknown until the logs have been read again
             self._signaled.set()
             raise

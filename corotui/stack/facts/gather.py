@@ -56,7 +56,6 @@ _TOPICS = {
     **dict.fromkeys(("firewalld", "ufw", "nftables", "iptables-backend", "iptables", "ip6tables"), Topic.FIREWALL),
     **dict.fromkeys(("begin", "synchronised", "end"), Topic.CLOCK),
     "disks": Topic.DISKS,
-    **dict.fromkeys(("pmxcfs", "shared-conf"), Topic.PROXMOX),
 }
 
 
@@ -187,7 +186,8 @@ def _packages(text: str) -> dict[str, str]:
 def facts_script() -> FramedScript:
     """Return the facts script. Its arguments are the host names to resolve."""
     body = read_script("corotui.stack.facts", "script.sh")
-    return FramedScript(body, name="facts", topics=_TOPICS, limit=4 << 20, reuse_shell=True)
+    proxmox = dict.fromkeys(("pmxcfs", "shared-conf"), Topic.PROXMOX)
+    return FramedScript(body, name="facts", topics=_TOPICS, optional_topics=proxmox, limit=4 << 20, reuse_shell=True)
 
 
 async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:

@@ -37,7 +37,7 @@ exit 0
 read_files() {
     local user="$1" code
     shift
-    accepting "1 2 3" limit 8 chroot --userspec="$user" / sh -c "$READ" sh "$@" 2>/dev/null && return
+    accepting "1 2 3" output_of --version 8 chroot --userspec="$user" / sh -c "$READ" sh "$@" 2>/dev/null && return
     code=$?
     # Only a missing control file shows that there is no data. The owner may have lost its access to the directory.
     [ $code != 1 ] && [ $code != 2 ] || [ ! -e "$2/global/pg_control" ] || { echo "failed: access"; code=0; }

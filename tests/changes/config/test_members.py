@@ -180,6 +180,13 @@ def test_node_id_change_is_not_treated_as_removal(target: bytes, *, named: bool)
     assert set(actions(plan)) == {"restart"}
 
 
+def test_removal_is_refused_finally_if_no_daemon_has_reported_its_members() -> None:
+    dead = MemberRequest(dead=(record("node3", MemberState.DEAD),))
+    silent = {name: replace(unnumbered(name, named=True), cmap={}, is_silent=True) for name in NAMES[:2]}
+    plan = plan_members(ring_conf(2), dead, snapshots=silent)
+    assert [refusal.override for refusal in plan.refusals if refusal.code == "members-unread"] == [None]
+
+
 def test_removal_as_dead_is_refused_while_node_is_member() -> None:
     dead = MemberRequest(dead=(record("node3", MemberState.DEAD),))
     assert codes(plan_members(ring_conf(2), dead)) == ["dead-runs", "fencing-unknown"]

@@ -6,7 +6,6 @@ thousands of runs see the same cluster.
 
 from __future__ import annotations
 
-import os
 import re
 import secrets
 import subprocess
@@ -30,7 +29,7 @@ for folder in /usr/bin /usr/sbin /usr/local/bin /usr/local/sbin; do
 done
 perl -e 'symlink "../stand-in", "trace/$_" for @ARGV' $(ls real)
 ln -s ../stand-in clock/date
-cat /proc/uptime >uptime
+awk -v began="$2" -v now="$(date +%s.%N)" '{ printf "%.2f %s\\n", $1 - now + began, $2 }' /proc/uptime >uptime
 """
 _HOLD = 'mount -n --bind "$1/uptime" /proc/uptime; echo ready; read -r _'
 # The outer timeout is the sweep's. The rest follows `wrapper_script` in ssh/commands.py.
@@ -125,7 +124,8 @@ class SweptNode:
             new = self._path_on_host(f"new-{secrets.token_hex(4)}")
             new.mkdir()
             if breakage.mode is Mode.MISSING:
-                for program in set(os.listdir(self._path_on_host("real"))) - {breakage.program}:  # noqa: PTH208
+                programs = {path.name for path in self._path_on_host("real").iterdir()}
+                for program in programs - {breakage.program}:
                     (new / program).symlink_to(f"../real/{program}")
             else:
                 (new / breakage.program).symlink_to("../stand-in")
@@ -169,7 +169,7 @@ def swept_node(practice: PracticeCluster, name: str, began: float) -> Iterator[S
     """Prepare a running node. `began` is the time at which its clock stops."""
     record = load_running(practice.name)
     folder = f"/var/tmp/sweep-{secrets.token_hex(4)}"
-    prepare = nsenter_command(record, name, ["sh", "-ec", _PREPARE, "sh", folder])
+    prepare = nsenter_command(record, name, ["sh", "-ec", _PREPARE, "sh", folder, f"{began:.2f}"])
     subprocess.run(prepare, input=_STAND_IN.read_bytes(), check=True)
     hold = nsenter_command(record, name, ["unshare", "-m", "--propagation=slave", "sh", "-ec", _HOLD, "sh", folder])
     with subprocess.Popen(hold, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as entered:

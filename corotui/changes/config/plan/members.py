@@ -119,6 +119,7 @@ class MemberPlanner:
             ),
             report=report,
             failed_checks=(
+                *self._refuse_unread_members(),
                 *self._refuse_unreachable(),
                 *self._refuse_unlisted_members(),
                 *self._refuse_active_members(),
@@ -261,6 +262,17 @@ class MemberPlanner:
             summary=("No change can be planned until the cluster directory is up to date.",),
             failed_checks=(refuse_revert(self._reverted),),
         )
+
+    def _refuse_unread_members(self) -> Iterator[Refusal]:
+        """Without the running nodelist, a removal would look like a change that leaves the votes alone."""
+        running = sorted(self.inputs.main_ring)
+        is_unread = bool(running) and all(self.inputs.snapshots[name].is_silent for name in running)
+        if is_unread and (self._former or self.request.dead or self.request.absent):
+            yield Refusal(
+                "members-unread",
+                "The members and their votes are unknown, because the query of corosync has failed on every node.",
+                next_step=f"Run `corosync-cmapctl` as root on {running[0]} to see the reason, then try again.",
+            )
 
     def _refuse_unreachable(self) -> Iterator[Refusal]:
         for record in self._former:
