@@ -247,7 +247,8 @@ def unreachable_majority(views: Sequence[NodeView], responding: Sequence[NodeVie
             is_possible = view.expected_votes - view.total_votes - others >= view.quorum
         if not is_possible:
             return ()
-    if not responding and 2 * len(unheard) <= len(views):
+    # A running node whose tool has failed may have quorum alone, with two_node or a quorum device.
+    if not responding and 2 * len(unheard) <= len(views) and all(view.is_quorum_known for view in unheard):
         return ()
     return tuple(view.name for view in unheard)
 

@@ -6,9 +6,11 @@ import re
 import time
 from calendar import timegm
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import field
 from functools import partial
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines, joined
@@ -129,6 +131,8 @@ class QdeviceReport:
     """The configured tie breaker: "lowest", "highest" or a node ID."""
     has_other_ca: bool = False
     """True if qnetd's certificate is known to come from a CA other than `ca`. Tested only while disconnected."""
+    is_status_unread: bool = field(default=False, metadata=NOT_STORED)
+    """True if `status` is None because corosync-qdevice-tool is broken."""
 
     @property
     def configured(self) -> bool:
@@ -283,6 +287,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         active="inactive" if is_missing else unit.active,
         enabled=unit.enabled == "enabled",
         status=parse_status(text("device-tool")),
+        is_status_unread=bool(sections.get("device-tool", MISSING_SECTION).failures),
         certificate=parse_certificate(certificate.text),
         tells_certificates=bool(certificate.text.strip()) and certificate.is_complete,
         ca=parse_certificate(text("device-ca")),

@@ -112,7 +112,7 @@ def members_without_device(views: Sequence[NodeView]) -> frozenset[str]:
     for view in views:
         if _device_votes(view):
             names.discard(view.name)
-        else:
+        elif view.is_quorum_known:
             names.add(view.name)
     return frozenset(names)
 

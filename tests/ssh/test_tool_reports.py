@@ -105,6 +105,12 @@ async def test_required_answer_of_a_failed_tool_is_an_error(install):
         result.required()
 
 
+async def test_crash_of_a_tool_is_never_accepted(install):
+    install("probe", "kill -SEGV $$")
+    _, [gap] = await run("section clients accepting any output_of -h 5 probe\n")
+    assert (gap.failure.tool, gap.failure.kind) == ("probe", FailureKind.FAILED)
+
+
 async def test_accepted_code_does_not_outlast_its_call(install):
     install("probe", "exit 3")
     sections, _ = await run("section first accepting 3 limit 5 probe\nsection second limit 5 probe\n")

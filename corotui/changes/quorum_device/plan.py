@@ -11,6 +11,7 @@ from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.gaps import Topic, cause_of
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.conf import edit
@@ -423,6 +424,10 @@ def raise_if_refused(
         raise RefusedError(
             f"corotui needs systemd to manage corosync-qdevice, but systemd is not running on {joined(other)}."
         )
+    for view in ring.nodes:
+        if cause := cause_of(view.gaps, Topic.QUORUM):
+            what = f"The votes on {view.name} are unknown, because {cause}."
+            raise RefusedError(what, next_step="Repair that program on the node, then try again.")
     unresponsive = [report.node for report in reports if report.error]
     unresponsive = unresponsive or [view.name for view in ring.nodes if view.running and is_unread(view)]
     missing = sorted({report.node for report in reports} - set(ring.members))

@@ -22,9 +22,12 @@ from corotui.engine.approve.plan_text import describe_plan
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import describe_votes, voting_view
 from corotui.monitor.qdevice import QdeviceReport, day, find_qdevice_faults
+from corotui.monitor.quorum import members_without_device
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device
 from corotui.workflow.workflow import Workflow
+
+_UNKNOWN = "unknown"
 
 
 async def qdevice(args: argparse.Namespace, out: Output) -> int:
@@ -64,8 +67,15 @@ async def _status(args: argparse.Namespace, out: Output) -> int:
     print_status(out, reports, ring, findings, unfinished_sentence(unfinished) if unfinished else "")
     if any(report.error for report in reports):
         return exit_codes.UNREACHABLE
-    votes = all(report.votes for report in reports if report.configured)
+    votes = all(_has_vote(report, ring) for report in reports if report.configured)
     return exit_codes.DONE if votes and not findings else exit_codes.FAILED
+
+
+def _has_vote(report: QdeviceReport, ring: Ring) -> bool:
+    """If the device's own tool is broken, votequorum still shows the vote."""
+    if report.is_status_unread:
+        return report.node in ring.members and report.node not in members_without_device(ring.nodes)
+    return report.votes
 
 
 def print_plan(out: Output, plan: QdevicePlan) -> None:
@@ -113,13 +123,17 @@ def print_status(
 def _row(report: QdeviceReport) -> tuple[str, ...]:
     if report.error:
         return report.node, report.error
-    return (
-        report.node,
-        report.active if report.installed else "not installed",
-        report.status.state if report.status else "—",
-        "cast" if report.votes else "not cast",
-        day(report.certificate.not_after) if report.certificate else "none",
-    )
+    service = report.active or _UNKNOWN
+    if report.active and not report.installed:
+        service = "not installed"
+    connection = report.status.state if report.status else "—"
+    vote = "cast" if report.votes else "not cast"
+    if report.is_status_unread:
+        connection = vote = _UNKNOWN
+    expiry = "none" if report.tells_certificates else _UNKNOWN
+    if report.certificate is not None:
+        expiry = day(report.certificate.not_after)
+    return report.node, service, connection, vote, expiry
 
 
 def unfinished_sentence(change: DeviceChange) -> str:

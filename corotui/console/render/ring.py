@@ -269,7 +269,9 @@ def render_device(ring: Ring) -> list[Row]:
     names = {view.name for view in views} | (set(ring.unchecked) & set(ring.members))
     counted = names - members_without_device(views)
     state = StyledLine((f"vote cast on {len(counted)} of {len(names)} nodes", "needs"))
-    if counted == names:
+    if not all(view.is_quorum_known for view in views):
+        state = faint("vote unknown")
+    elif counted == names:
         state = faint(f"{format_count(max(device.votes or 0 for device in devices), 'vote')} cast on all nodes")
     head = f"qdevice {devices[0].algorithm} on {devices[0].host or '?'}   "
     return [Row(StyledLine(head, state))]

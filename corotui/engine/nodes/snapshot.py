@@ -13,6 +13,7 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.gap_log import note_gaps
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_conf
+from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of, parse_int
 from corotui.conf.constants import CONF_PATH
 from corotui.diagnosis.resets import query as stack_query
@@ -131,7 +132,7 @@ class NodeSnapshot:
     """
     is_silent: bool = False
     """True if corosync is running, but the query of its cmap failed or timed out."""
-    device_votes: int = 0
+    device_votes: int | Unread = 0
     """The quorum device votes that the daemon currently counts."""
     missing_directories: tuple[str, ...] = ()
     """The directories that were checked and do not exist on the node, including missing parents. Parents come first."""
@@ -235,7 +236,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         stack=stack,
         cmap=cmap,
         is_silent=bool(running) and not (cmap and answer.is_complete and answer.exit_code == 0),
-        device_votes=(quorum.device_votes or 0) if quorum is not None else 0,
+        device_votes=Unread() if quorum is None else quorum.device_votes or 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),
     )
 

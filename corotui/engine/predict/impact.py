@@ -38,7 +38,7 @@ class QuorumEffect(StrEnum):
     NOT_RUNNING = "not-running"
     """The cluster is not running yet."""
     NOT_COUNTED = "not-counted"
-    """The cluster has no quorum provider that counts votes."""
+    """The cluster has no quorum provider that counts votes, or they were not read and most nodes stay members."""
     KEPT = "kept"
     INTERRUPTED = "interrupted"
     """Quorum is lost during the change and returns before the change ends."""

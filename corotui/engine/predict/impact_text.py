@@ -27,7 +27,7 @@ _MAX_PLACES = 3
 _QUORUM = {
     QuorumEffect.UNAFFECTED: "not affected",
     QuorumEffect.NOT_RUNNING: "not affected (the cluster is not running yet)",
-    QuorumEffect.NOT_COUNTED: "not affected (the cluster does not count votes)",
+    QuorumEffect.NOT_COUNTED: "not affected (no votes were counted)",
     QuorumEffect.KEPT: "kept",
     QuorumEffect.INTERRUPTED: "lost temporarily",
     QuorumEffect.LOST: "lost until more nodes are started",

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.reading import Unread
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
 from corotui.engine.predict.impact import (
@@ -67,6 +68,15 @@ class Votes:
         return f"{self.present} of {self.total}"
 
 
+def _is_device_voting(inputs: PlanInputs) -> bool:
+    """A member whose votes were not read follows the others. If none was read, the vote is not relied on."""
+    readings = [inputs.snapshots[name].device_votes for name in inputs.main_ring]
+    counts = [reading for reading in readings if not isinstance(reading, Unread)]
+    if readings and not counts:
+        return False
+    return all(counts)
+
+
 def _rules_in_file(inputs: PlanInputs, conf: bytes, *, starts_device: bool = False) -> QuorumRules:
     """Return the rules of a corosync.conf. Votes are not counted for corosync 1.x, which counts them differently."""
     document = parse(conf)
@@ -76,7 +86,7 @@ def _rules_in_file(inputs: PlanInputs, conf: bytes, *, starts_device: bool = Fal
     if quorum is None or release.grammar == 1:
         return QuorumRules({}, len(inputs.cluster.nodes), needed=None)
     algorithm = cmap.text("quorum.device.net.algorithm") or "ffsplit"
-    device_is_voting = starts_device or all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
+    device_is_voting = starts_device or _is_device_voting(inputs)
     if algorithm == "ffsplit" and 2 * len(inputs.main_ring) < len(quorum.node_votes):
         device_is_voting = True  # it withholds its vote from so few nodes, and casts it when more have started
     return QuorumRules(

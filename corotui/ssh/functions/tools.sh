@@ -67,7 +67,7 @@ output_of() {
 }
 
 # accepting CODES COMMAND...: run a command for whose tools these exit codes are answers, not failures. 127 means that
-# the tool is optional. "any" stands for all codes except 124 and 127.
+# the tool is optional. "any" stands for all codes except 124 to 159, which mean a timeout, no program or a signal.
 accepting() {
     local accepted
     accepted=$1
@@ -86,7 +86,7 @@ trying() {
 report_exit() {
     case " ${accepted:-} 141 " in
     *" $2 "*) return 0 ;;
-    *" any "*) [ "$2" = 124 ] || [ "$2" = 127 ] || return 0 ;;
+    *" any "*) [ "$2" -ge 124 ] && [ "$2" -lt 160 ] || return 0 ;;
     esac
     tell_corotui "failed $1 $2 ${part:-}"
 }

@@ -65,7 +65,7 @@ def read_ping(exit_code: int | None, output: str) -> PingResult | Unread:
         return PingResult.ANSWERED
     if counts is not None and int(counts[1]) > 0 and exit_code == 1:
         return PingResult.SILENT
-    if exit_code == _NOT_INSTALLED:
+    if exit_code == _NOT_INSTALLED and not output.strip():  # otherwise the loader misses a library
         return Unread("ping is not installed")
     if exit_code == TIMEOUT_EXIT_CODE:
         return Unread("ping timed out")

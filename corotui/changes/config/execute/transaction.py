@@ -367,6 +367,8 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     run.end(RunState.FAILED if problems else RunState.DONE)
     count = format_count(len(present), "node")
     quorum = "is quorate" if ring.quorate else "no quorum"
+    if ring.is_quorum_unread:
+        quorum = "its quorum is unknown"
     if problems:
         return Outcome(
             RolloutStatus.FAILED,

@@ -135,6 +135,12 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
     suspects = [suspect for node in ends for suspect in local_suspects(context, node, link_numbers(context))]
     port = link_port(context, 0)
     traffic = describe_traffic(context, pairs) or [Evidence("links to peers are down", name, STATS) for name in nodes]
+    remedy = allow_udp(context, [link_port(context, link) for link in link_numbers(context)])
+    if unchecked := [node.name for node in ends if not node.has_read(Topic.FIREWALL)]:
+        names = format_list(unchecked, most=4)
+        first = f"First check the firewall of {names}, which corotui could not read."
+        title = f"allow UDP {port} on {names}, and in the network"
+        remedy = replace(remedy, title=title, manual=f"{first} {remedy.manual}")
     network_causes = "a cloud security group, a network ACL, a switch or a router"
     if suspects:
         local_cause = f"{suspects[0].node} may be dropping the packets itself: {suspects[0].text}."
@@ -155,7 +161,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         place="-".join(pairs[0]) if len(pairs) == 1 else f"UDP {port}",
         why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
         evidence=evidence,
-        remedies=(allow_udp(context, [link_port(context, link) for link in link_numbers(context)]),),
+        remedies=(remedy,),
         certain=False,  # the counters prove the loss, but not where it happens
     )
 
