@@ -23,6 +23,7 @@ PROTECTING = SHOW_THE_STATE | {
     *("apt-cache", "dpkg-query", "cut"),  # the versions of an upgrade
     *("certutil", "corosync-qnetd-tool"),  # whether another cluster uses the name on the qnetd host
     *("date", "head", "sha256sum", "stat", "tr"),  # corosync.conf, the authkey, and the daemon that has loaded them
+    "chroot",  # it runs the queries of the databases as their user
     "ping",  # whether a node that is declared dead still runs
     *("cat", "grep", "mktemp", "sed"),  # the simulation of Pacemaker
 }
