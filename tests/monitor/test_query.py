@@ -17,6 +17,7 @@ from corotui.monitor.node_report import make_view, parse_report
 from corotui.monitor.query import SCRIPT, fetch_report, query_ring
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection, sentinel_line, split_sections
+from corotui.ssh.tool_reports import parse_failures, without_reports
 from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.isolation import isolated_path
 from tests.support.ring_outputs import framed, recorded, ring_shell, sections_317
@@ -50,7 +51,8 @@ async def test_script_runs_in_plain_sh_without_corosync() -> None:
     shell = FakeShell(local_processes(environ={"PATH": isolated_path()}, inherit=False))
     done = await SCRIPT.script.run(shell, head=sentinel_line("mark"))
     found = split_sections(done.stdout, "mark")
-    assert done.stderr == b""
+    assert without_reports(done.stderr, "mark") == b""
+    assert not parse_failures(done.stderr, "mark", is_secret=False)
     assert {"version", "cfgtool", "quorumtool"} <= set(found)
     assert all(section.exit_code is not None for section in found.values())
 

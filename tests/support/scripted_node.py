@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.support.fake_shell import FakeShell, Reply, Request
 
 _REAL_TOOLS = ("sh", "awk", "cat", "find", "grep", "ls", "readlink", "sed", "sort", "tail", "timeout", "tr")
-_SYSTEM_PATH = re.compile(r"(?<=[ =])/(?=(?:boot|etc|proc|run)\b)")
+_SYSTEM_PATH = re.compile(r"(?<=[ =<])/(?=(?:boot|etc|proc|run)\b)")
 
 
 def scripted_node(root: Path, files: Mapping[str, str], tools: Mapping[str, str]) -> FakeShell:

@@ -219,7 +219,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
     running = daemons.processes(text("processes"))
     answer = sections.get("cmap") or sections.get("objects", MISSING_SECTION)
     stack = stack_query.parse_stack(sections)
-    cmap = tools.parse_map(text("cmap")) or tools.parse_objects(text("objects"))
+    has_answered = answer.is_complete and answer.exit_code == 0 and bool(answer.text.strip())
     return NodeSnapshot(
         node=node,
         sums=file_scripts.parse_sums(text("sums")),
@@ -234,8 +234,8 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         started=max((process.started or 0 for process in running), default=0) or None,
         pacemaker=parse_pacemaker(sections, stack),
         stack=stack,
-        cmap=cmap,
-        is_silent=bool(running) and not (cmap and answer.is_complete and answer.exit_code == 0),
+        cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
+        is_silent=bool(running) and not has_answered,
         device_votes=Unread() if quorum is None else quorum.device_votes or 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),
     )

@@ -138,8 +138,9 @@ async def test_stopped_query_makes_answers_unknown(error: Exception) -> None:
 
 
 async def test_boot_state_is_read(tmp_path: Path) -> None:
-    files = {"proc/sys/kernel/random/boot_id": "abc\n", "etc/machine-id": "123\n"}
-    tools = {"uname": '[ "$1" = -r ] && echo 6.1.0 || echo node1', "systemctl": "echo starting; exit 1"}
+    kernel = {"random/boot_id": "abc\n", "hostname": "node1\n", "osrelease": "6.1.0\n"}
+    files = {"etc/machine-id": "123\n", **{f"proc/sys/kernel/{name}": text for name, text in kernel.items()}}
+    tools = {"systemctl": "echo starting; exit 1"}
     state = await read_boot_state(scripted_node(tmp_path, files, tools))
     assert (state.boot_id, state.machine, state.kernel, state.is_booting) == ("abc", "123 node1", "6.1.0", True)
 

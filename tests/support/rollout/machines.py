@@ -80,7 +80,7 @@ esac
     "journalctl": "cat \"$ROOT/journal\" 2>/dev/null || echo '  [MAIN  ] from the daemon'",
     "sync": "",
     "logger": "",
-    "corosync-objctl": "",  # the daemon answers, but shows no settings
+    "corosync-objctl": "echo runtime",  # the daemon answers with an object that has no settings
     "crm_node": "echo own",
     "crm_mon": CRM_MON.format(name="own"),
     # Like the real tool, this prints the root element alone, or the configuration section.
