@@ -13,6 +13,7 @@ from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
 from corotui.cluster.events import Event, Note, ProgressState
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
+from corotui.engine.guard import Guard
 from corotui.engine.record.steps import JournaledRun
 from corotui.engine.requests import ConfRequest
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
@@ -131,6 +132,7 @@ async def test_failed_qdevice_removal_restarts_the_device_while_nodes_are_still_
     monkeypatch.setattr("corotui.workflow.qdevice.device_host", lambda _: "10.0.0.9")
     notes: list[Event] = []
     workflow.subscribe(lambda _: None, notes.append)
+    monkeypatch.setattr(Guard, "check_device_stop", lambda *_: None)  # these machines report no votes
     machines["node3"].fail_put = "corosync.conf"
     with pytest.raises(WorkError):
         await changed_device(workflow)
