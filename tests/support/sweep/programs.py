@@ -42,6 +42,7 @@ ABOUT_THE_TOOL = frozenset(
         "review-incomplete",
         "corosync-broken",
         "pmxcfs-unreadable",
+        "data-unread",
     }
 )
 """The codes of findings and reasons that only say that something is not known."""
