@@ -67,7 +67,7 @@ OFFLINE_COMMANDS = {
         "stack.pacemaker.agents",
         "stack.pacemaker.input_changes",
         "stack.pacemaker.values",
-        "monitor.event_kinds",
+        "monitor.events.kinds",
         "monitor.json_form",
         "monitor.stability",
     ),

@@ -30,9 +30,9 @@ from corotui.cluster.finding import (
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
+from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.health import Health, HealthState, describe_problems
-from corotui.monitor.pacemaker.codes import DISABLED, PACEMAKER_UNKNOWN
-from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.pacemaker_checks.codes import DISABLED, PACEMAKER_UNKNOWN
 
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."

@@ -13,7 +13,7 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, faint,
 from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
 from corotui.console.session import Session
 from corotui.errors import CorotuiError, is_known_error
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring, RingEvent

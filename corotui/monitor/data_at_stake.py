@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.phrasing import format_datetime, format_size
-from corotui.monitor.event_kinds import DEPARTURES, RETURNS, EventKind
+from corotui.monitor.events.kinds import DEPARTURES, RETURNS, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib

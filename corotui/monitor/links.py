@@ -15,7 +15,7 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, LinkScope
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, LinkScope
 from corotui.monitor.model import LinkEnds, NodeView, Ring, RingEvent, responding_views
 
 LINK_DOWN = "link-down"

@@ -13,8 +13,8 @@ from enum import Enum, StrEnum, auto
 from corotui.classes import dataclass
 from corotui.cluster.reading import Unread
 from corotui.monitor.model import NodeView
-from corotui.monitor.qdevice import QdeviceReport
-from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
+from corotui.monitor.quorum_device.qnetd import QnetdReport
 
 POWER_NOT_QUERIED = Unread("its fence device has not been queried yet")
 """The automatic diagnosis runs no fence agent."""

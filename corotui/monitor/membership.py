@@ -34,7 +34,7 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import forced_quorum_findings
 from corotui.monitor.links import link_findings
 from corotui.monitor.model import ErrorReason, NodeView, Ring, responding_views
-from corotui.monitor.pmxcfs import force_quorum_remedies, pmxcfs_findings
+from corotui.monitor.proxmox.pmxcfs import force_quorum_remedies, pmxcfs_findings
 
 SURPLUS_MEMBER = "not-expected"
 """Finding code for a member that is not listed in the cluster directory."""

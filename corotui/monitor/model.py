@@ -11,20 +11,20 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.gaps import QueryGap, Topic, has_read
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.change_record import KnownChanges
-from corotui.monitor.event_kinds import EventFields, EventKind, EventSource, Wording
-from corotui.monitor.event_text import current_wording
+from corotui.monitor.changes.record import KnownChanges
+from corotui.monitor.changes.unfinished import UnfinishedChange
+from corotui.monitor.events.kinds import EventFields, EventKind, EventSource, Wording
+from corotui.monitor.events.released_text import released_wording
+from corotui.monitor.events.text import current_wording
 from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
-from corotui.monitor.released_text import released_wording
 from corotui.monitor.stability.model import NodeLoad, Stability
-from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.monitor.expected import ExpectedRing
-    from corotui.monitor.proxmox_ha import HaStatus
+    from corotui.monitor.proxmox.ha import HaStatus
     from corotui.stack.pacemaker.cib import Cib
     from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 

@@ -14,7 +14,7 @@ from corotui.cluster.text import one_line, parse_int
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
 from corotui.monitor import tools
-from corotui.monitor.change_record import SECTION, parse_node_changes
+from corotui.monitor.changes.record import SECTION, parse_node_changes
 from corotui.monitor.expected import nodeid_from_ipv4
 from corotui.monitor.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.monitor.stability.model import NodeLoad

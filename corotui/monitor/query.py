@@ -12,7 +12,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gap_log import note_gaps
 from corotui.cluster.gaps import Topic
 from corotui.errors import CorotuiError, NodeUnreachableError
-from corotui.monitor.change_record import SECTION
+from corotui.monitor.changes.record import SECTION
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views, with_peers_quorum
 from corotui.monitor.model import ErrorReason, NodeView, Ring

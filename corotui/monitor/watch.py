@@ -12,14 +12,14 @@ from functools import partial
 from corotui.cluster.events import Purpose
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ErrorReason, NodeView, Ring, RingEvent
 from corotui.monitor.node_report import NodeReport, make_view
 from corotui.monitor.query import as_unreachable, fetch_report, known_names
-from corotui.monitor.service_query import OpenShell
-from corotui.monitor.service_watch import ServiceWatch
+from corotui.monitor.services.query import OpenShell
+from corotui.monitor.services.watch import ServiceWatch
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.stream import pushed_reports
 from corotui.ssh.connections import Connections

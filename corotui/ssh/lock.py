@@ -41,7 +41,7 @@ _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 """A clock that keeps running during suspend. CLOCK_MONOTONIC stops during suspend on Linux, but not on macOS."""
 
 RECORD_FOLDER = "/var/lib/corotui-changes"
-"""The folder with the record (ring/change_record.py), and with the progress of each change in it."""
+"""The folder with the record (monitor/changes/record.py), and with the progress of each change in it."""
 _SAVE_PATIENCE = 1.0
 """Seconds for which a change waits for the slower nodes, once one node has stored the record."""
 

@@ -25,12 +25,12 @@ from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import find_unfinished
 from corotui.errors import is_known_error
-from corotui.monitor.change_record import damage_findings
+from corotui.monitor.changes.record import damage_findings
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.store import recent_past, replication_history
-from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.monitor.stability.model import RECENT
-from corotui.monitor.symptoms import symptoms_of
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.declarations import forget_declarations, read_declarations

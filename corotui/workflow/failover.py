@@ -27,7 +27,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.record.report_file import check_report_path, replacement_warnings
 from corotui.errors import CorotuiError
-from corotui.monitor.client_probe import configured_probe
+from corotui.monitor.services.client_probe import configured_probe
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations

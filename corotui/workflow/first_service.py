@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import islice
 
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus

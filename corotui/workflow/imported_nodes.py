@@ -9,7 +9,7 @@ from itertools import count
 from corotui.cluster.model import Node, host_fault, name_fault
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import ConfNode
-from corotui.monitor.outside_changes import Nodelist
+from corotui.monitor.changes.outside import Nodelist
 from corotui.stack.facts.model import NodeFacts
 
 _MAX_CANDIDATES = 4  # each address that does not answer costs a connection timeout

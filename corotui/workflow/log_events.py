@@ -14,11 +14,11 @@ from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.event_kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
+from corotui.monitor.events.from_logs import LoggedEvents
+from corotui.monitor.events.kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.fill import LONGEST
 from corotui.monitor.history.store import RingHistory, read_history
-from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.suspensions import Gaps
 from corotui.ssh.fanout import wait_for_event

@@ -38,7 +38,7 @@ from corotui.conf.edit import (
 from corotui.conf.member_sections import add_member, remove_member
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
-from corotui.monitor.outside_changes import CHANGED_ON_NODES
+from corotui.monitor.changes.outside import CHANGED_ON_NODES
 from corotui.setup.network.model import LinkProposal
 from corotui.setup.network.shared_interfaces import shared_interface_findings
 from corotui.setup.source.installation import baseline_store_of

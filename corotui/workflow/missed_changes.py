@@ -14,8 +14,8 @@ from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
 from corotui.directory.directory import Directory
+from corotui.monitor.changes.outside import Nodelist, find_outside_changes
 from corotui.monitor.model import Ring
-from corotui.monitor.outside_changes import Nodelist, find_outside_changes
 
 
 def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:

@@ -18,7 +18,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.predict.impact import NO_IMPACT, Rollback
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError, WorkError
-from corotui.monitor.pmxcfs import STANDALONE
+from corotui.monitor.proxmox.pmxcfs import STANDALONE
 from corotui.patterns import regex
 from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.fixes import Fixes

@@ -18,7 +18,7 @@ from corotui.directory.files import write_atomic
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import Journal
 from corotui.errors import CorotuiError, RefusedError, WorkError, raise_all
-from corotui.monitor.outside_changes import Nodelist, find_outside_changes, prevailing
+from corotui.monitor.changes.outside import Nodelist, find_outside_changes, prevailing
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.gather import complete_conf, gather_facts
 from corotui.stack.facts.model import NodeFacts

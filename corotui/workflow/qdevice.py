@@ -58,8 +58,8 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import describe_votes
-from corotui.monitor.qdevice import QdeviceReport
 from corotui.monitor.query import query_ring
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.ssh.fanout import Shells, StopRequest, on_nodes
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell

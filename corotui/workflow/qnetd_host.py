@@ -8,7 +8,7 @@ from corotui.cluster.model import Cluster, Node, host_fault
 from corotui.directory.directory import Directory
 from corotui.engine.record.qnetd_login import recorded_login
 from corotui.errors import CorotuiError
-from corotui.monitor.qnetd import QnetdReport, query_qnetd
+from corotui.monitor.quorum_device.qnetd import QnetdReport, query_qnetd
 from corotui.ssh.connections import Connections
 from corotui.ssh.openssh import known_keys, resolve_target
 from corotui.ssh.prompts import NonInteractive

@@ -32,8 +32,8 @@ from corotui.engine.record.report_file import replacement_warnings
 from corotui.engine.requests import PlanOptions
 from corotui.engine.site import Site
 from corotui.errors import CorotuiError, UsageError
-from corotui.monitor.client_probe import configured_probe
 from corotui.monitor.expected import ExpectedRing, expected_ring
+from corotui.monitor.services.client_probe import configured_probe
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.query import query_remote_machines
 from corotui.workflow.node_shells import NodeShells

@@ -25,7 +25,7 @@ from corotui.engine.record.recorder import close_ended_elsewhere
 from corotui.engine.record.takeover import refuse_missing_readiness
 from corotui.engine.record.unfinished import foreign_changes, read_node_changes
 from corotui.errors import RefusedError
-from corotui.monitor.change_record import RecordedChange, damage_findings, newest_record
+from corotui.monitor.changes.record import RecordedChange, damage_findings, newest_record
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
 from corotui.workflow.local_state import LocalState

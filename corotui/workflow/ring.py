@@ -19,19 +19,19 @@ from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
 from corotui.memory import release_memory
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.change_record import newest_record
-from corotui.monitor.event_kinds import EventSource
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.changes.record import newest_record
+from corotui.monitor.events.kinds import EventSource
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.fill import fill_last_gap
 from corotui.monitor.history.record import recording
 from corotui.monitor.history.store import as_inferred, latest_events, recent_past
-from corotui.monitor.log import follow_logs
+from corotui.monitor.journal_stream import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.service_probes import ProbeWatch
-from corotui.monitor.service_query import OpenShell
+from corotui.monitor.services.probes import ProbeWatch
+from corotui.monitor.services.query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LATE_REPORT, Gaps, LateReports, longest_pause

@@ -11,9 +11,9 @@ from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.service_probes import try_services, with_attempts
-from corotui.monitor.service_query import query_blocked, query_ha, query_replicas, timed_operations
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.probes import try_services, with_attempts
+from corotui.monitor.services.query import query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import read_ring_logs, stability_of
 from corotui.monitor.stability.model import RingPast
 from corotui.ssh.batch import QueryBatch

@@ -24,10 +24,10 @@ from corotui.cluster.text import outgoing_text
 from corotui.directory.directory import Directory
 from corotui.errors import is_known_error, known_errors
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, Symptoms, symptoms_of
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import RECENT as LAST_HOUR
-from corotui.monitor.symptoms import DiagnosisSchedule, Symptoms, symptoms_of
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 

@@ -21,7 +21,7 @@ from functools import partial
 from itertools import count
 
 from corotui import practice
-from corotui.monitor.pacemaker.codes import STANDBY_UNFIT
+from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT
 from corotui.practice.lifecycle import load_running
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.postgresql import output_of, wait_until

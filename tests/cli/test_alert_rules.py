@@ -15,11 +15,11 @@ import pytest
 from corotui.cli import exporter
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.exporter.series import BackgroundResults
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, DeviceView, Ring
-from corotui.monitor.service_probes import with_attempts
+from corotui.monitor.services.probes import with_attempts
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.status import PacemakerStatus
 from tests.support import changing_rings as rings

@@ -12,10 +12,10 @@ import pytest
 from corotui.cli.exporter.background import SETTLED, SHORTEST_PAUSE, BackgroundQueries, ReviewSchedule
 from corotui.cluster.events import ignore_event
 from corotui.errors import WorkError
-from corotui.monitor.event_kinds import EventKind
-from corotui.monitor.logged_events import LoggedEvents
+from corotui.monitor.changes.unfinished import UnfinishedChange
+from corotui.monitor.events.from_logs import LoggedEvents
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.unfinished import UnfinishedChange
 from tests.support import scrapes
 
 HOUR = 3600

@@ -15,7 +15,7 @@ from corotui.cli.exporter.series import MAX_AGE, BackgroundResults, ring_metrics
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, ErrorReason, Ring

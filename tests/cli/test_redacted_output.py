@@ -14,9 +14,9 @@ from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.directory.directory import Directory
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.events.hooks import message
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
-from corotui.monitor.hooks import message
 from corotui.monitor.model import LoggedLine, RingEvent
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use

@@ -31,7 +31,7 @@ from corotui.engine.status import RolloutStatus
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring
-from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.workflow import earlier_files
 from corotui.workflow.fix_plan import FixPlan

@@ -21,11 +21,11 @@ from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.case import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.health import Health, HealthKind, HealthProblem
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.symptoms import symptoms_of
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection

@@ -9,7 +9,7 @@ import pytest
 from corotui.cluster.events import ProgressState, StepChanged, Waiting
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.progress import render_progress
-from corotui.monitor.unfinished import UnfinishedChange
+from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.workflow.state import Progress, ProgressKind, Step

@@ -25,7 +25,7 @@ from corotui.monitor.history.store import (
     load_past_ring,
     make_sample,
 )
-from corotui.monitor.log import MAX_LOG_LINES, MergedLog
+from corotui.monitor.journal_stream import MAX_LOG_LINES, MergedLog
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
 from corotui.monitor.ready import Need

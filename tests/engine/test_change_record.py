@@ -20,8 +20,8 @@ from corotui.engine.record.recorder import locked
 from corotui.engine.record.unfinished import find_unfinished, read_node_changes
 from corotui.engine.site import Site
 from corotui.errors import LockedError, RefusedError, WorkError
-from corotui.monitor.change_record import ChangeRecord, RecordedChange, damage_findings
-from corotui.monitor.unfinished import NodeCommand, UnfinishedChange
+from corotui.monitor.changes.record import ChangeRecord, RecordedChange, damage_findings
+from corotui.monitor.changes.unfinished import NodeCommand, UnfinishedChange
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import RECORD_FOLDER
 from tests.support.rollout.approved import forget

@@ -12,7 +12,7 @@ import pytest
 from corotui.cluster.model import ClientProbe
 from corotui.engine.observe.probe import INTERVAL, ProbeAttempt, Prober, outage_seconds
 from corotui.errors import UsageError
-from corotui.monitor.client_probe import describe_probe, parse_address
+from corotui.monitor.services.client_probe import describe_probe, parse_address
 from corotui.ssh.fanout import attempts
 
 
@@ -92,7 +92,7 @@ async def test_command_that_hangs_is_interrupted_before_it_is_killed(
 ) -> None:
     previous = signal.signal(signal.SIGINT, handler)
     request.addfinalizer(lambda: signal.signal(signal.SIGINT, previous))
-    monkeypatch.setattr("corotui.monitor.client_probe._COMMAND_LIMIT", 0.5)
+    monkeypatch.setattr("corotui.monitor.services.client_probe._COMMAND_LIMIT", 0.5)
     client = f"trap 'touch {tmp_path}/cancelled; exit 0' INT; sleep 60"
     prober = Prober(ClientProbe(command=f'sh -c "{client}"; true'))
     async with prober.running():

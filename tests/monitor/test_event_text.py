@@ -10,11 +10,11 @@ from pathlib import Path
 
 import corotui
 from corotui.diagnosis.incidents.cluster_events import logged_events
-from corotui.monitor.event_kinds import HISTORY_ONLY, EventFields, EventKind, EventSource
+from corotui.monitor.events.hooks import Hook, message
+from corotui.monitor.events.kinds import HISTORY_ONLY, EventFields, EventKind, EventSource
+from corotui.monitor.events.released_text import RELEASED_TEXTS
 from corotui.monitor.history.legacy import legacy_event
-from corotui.monitor.hooks import Hook, message
 from corotui.monitor.model import RingEvent
-from corotui.monitor.released_text import RELEASED_TEXTS
 from corotui.workflow.unasked_diagnosis import diagnosed_event
 from tests.support.console_states import FIREWALL
 from tests.support.event_scenarios import released_form, scenarios

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, LinkScope
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, LinkScope
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring, RingEvent

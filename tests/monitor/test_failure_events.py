@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.monitor.event_kinds import EventKind
-from corotui.monitor.events import ChangeTracker
-from corotui.monitor.resource_events import ResourceTracker
+from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.events.resources import ResourceTracker
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerNode, PacemakerStatus
 from corotui.stack.pacemaker.status_xml import parse_status

@@ -24,6 +24,8 @@ from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
+from corotui.monitor.changes.unfinished import UnfinishedChange
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import (
     HealthKind,
@@ -38,13 +40,11 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, DeviceView, LinkView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.overview.text import describe_health, describe_trouble
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.monitor.proxmox_ha import HaGuest, HaStatus
-from corotui.monitor.service_probes import with_attempts
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.proxmox.ha import HaGuest, HaStatus
+from corotui.monitor.services.probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
-from corotui.monitor.symptoms import symptoms_of
-from corotui.monitor.unfinished import UnfinishedChange
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.agents import holds_data

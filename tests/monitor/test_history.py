@@ -19,7 +19,9 @@ from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory.directory import Directory
 from corotui.monitor import suspensions
-from corotui.monitor.event_kinds import EventFields, EventKind, EventSource
+from corotui.monitor.events.from_logs import LoggedEvents
+from corotui.monitor.events.kinds import EventFields, EventKind, EventSource
+from corotui.monitor.events.released_text import RELEASED_SOURCES
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import record, store
 from corotui.monitor.history.fill import _fill, parse_journal
@@ -38,10 +40,8 @@ from corotui.monitor.history.store import (
     ring_of,
     unrecorded,
 )
-from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, ErrorReason, LoggedLine, NodeView, Ring, RingEvent
-from corotui.monitor.released_text import RELEASED_SOURCES
 from tests.support.event_scenarios import scenarios
 from tests.support.ring_outputs import node_view
 

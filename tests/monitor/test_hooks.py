@@ -19,9 +19,9 @@ from corotui.cli.definitions.monitor import HOOKS_EXAMPLE
 from corotui.cluster.events import Event, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.errors import FileError, UntrustedFileError, WorkError
-from corotui.monitor.event_kinds import HISTORY_ONLY, EventFields, EventKind
+from corotui.monitor.events.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
+from corotui.monitor.events.kinds import HISTORY_ONLY, EventFields, EventKind
 from corotui.monitor.history.legacy import legacy_event
-from corotui.monitor.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
 from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import attempts
 
@@ -157,7 +157,7 @@ async def test_each_failing_hook_is_reported_once() -> None:
 
 
 async def test_timeout_kills_command_and_its_children(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("corotui.monitor.hooks.MAX_SECONDS", 0.3)
+    monkeypatch.setattr("corotui.monitor.events.hooks.MAX_SECONDS", 0.3)
     late = tmp_path / "late"
     with pytest.raises(WorkError, match=r"0\.3 s"):
         await call(Hook(command=("sh", "-c", f"(sleep 1; touch {late}) & wait")), b"{}")
@@ -233,7 +233,7 @@ def test_hook_without_filters_gets_no_kind_that_is_newer_than_0_4_0() -> None:
 
 async def test_bug_in_a_call_does_not_keep_later_events_from_the_hook(monkeypatch, survived_bugs) -> None:
     send = AsyncMock(side_effect=[KeyError(), None])
-    monkeypatch.setattr("corotui.monitor.hooks.call", send)
+    monkeypatch.setattr("corotui.monitor.events.hooks.call", send)
     async with hooked([Hook(("page",), wait=0, interval=0)], "db", ignore_event) as add_event:
         add_event(LOST)
         async for _ in attempts(30, 0.01):

@@ -15,8 +15,8 @@ from corotui.monitor.overview.grid import GridCell, InstanceState, RowKind
 from corotui.monitor.overview.model import OverviewBuilder, make_overview
 from corotui.monitor.overview.nodes import NodeCondition
 from corotui.monitor.overview.text import describe_trouble
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.proxmox_ha import parse_ha
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.proxmox.ha import parse_ha
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib

@@ -15,7 +15,7 @@ from corotui.monitor.health import ring_document
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pmxcfs import CODES, pmxcfs_findings
+from corotui.monitor.proxmox.pmxcfs import CODES, pmxcfs_findings
 from corotui.monitor.query import unreachable_view
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
 from tests.support.pmxcfs_outputs import FROZEN, NODES, STOPPED, mounted

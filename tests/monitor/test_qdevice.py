@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.monitor.qdevice import (
+from corotui.monitor.quorum_device.qdevice import (
     SCRIPT,
     QdeviceReport,
     find_qdevice_faults,

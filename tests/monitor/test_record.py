@@ -9,7 +9,8 @@ from dataclasses import replace
 import pytest
 
 from corotui.directory.directory import Directory
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.diagnosis_trigger import symptoms_of
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.health import HealthKind, cluster_health
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.model import Ring
@@ -23,7 +24,6 @@ from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LateReports, Suspensions
-from corotui.monitor.symptoms import symptoms_of
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
 from tests.support.stability import failed_link, node_log, paused, with_past
 

@@ -11,10 +11,10 @@ import pytest
 
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.events.resources import ResourceTracker
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.pacemaker.findings import PacemakerChecks
-from corotui.monitor.resource_events import ResourceTracker
+from corotui.monitor.pacemaker_checks.findings import PacemakerChecks
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.query import parse_pacemaker

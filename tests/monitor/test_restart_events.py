@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import EventKind
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import replay
 from corotui.monitor.membership import merge_views

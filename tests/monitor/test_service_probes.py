@@ -18,11 +18,11 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.model import ProbeHealth, ServiceChecks
 from corotui.cluster.reading import Unread
 from corotui.errors import NodeUnreachableError
-from corotui.monitor import client_probe, port_check
 from corotui.monitor.bug_log import BugLog
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.health import HealthKind, HealthState, cluster_health
-from corotui.monitor.service_probes import ProbeWatch, try_services, with_attempts
-from corotui.monitor.symptoms import symptoms_of
+from corotui.monitor.services import client_probe, port_check
+from corotui.monitor.services.probes import ProbeWatch, try_services, with_attempts
 from corotui.ssh.fanout import attempts
 from tests.support import overviews
 
@@ -32,7 +32,7 @@ RING = overviews.database().ring
 @pytest.fixture
 def server(monkeypatch) -> Iterator[socket.socket]:
     """A socket that refuses connections until the test lets it listen."""
-    monkeypatch.setattr("corotui.monitor.service_probes._PAUSE", 0)
+    monkeypatch.setattr("corotui.monitor.services.probes._PAUSE", 0)
     with socket.socket() as bound:
         bound.bind(("127.0.0.1", 0))
         yield bound
@@ -83,7 +83,7 @@ async def test_monitor_drops_a_result_when_the_service_moves(server) -> None:
 def refused(monkeypatch) -> AsyncMock:
     """Let each attempt of this machine fail, without a connection."""
     attempt = AsyncMock(return_value="Connection refused")
-    monkeypatch.setattr("corotui.monitor.service_probes._PAUSE", 0)
+    monkeypatch.setattr("corotui.monitor.services.probes._PAUSE", 0)
     monkeypatch.setattr(client_probe, "use_service", attempt)
     return attempt
 

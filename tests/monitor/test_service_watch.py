@@ -10,8 +10,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.errors import WorkError
-from corotui.monitor import service_watch
-from corotui.monitor.service_watch import ServiceWatch
+from corotui.monitor.services import watch as service_watch
+from corotui.monitor.services.watch import ServiceWatch
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus

@@ -18,9 +18,9 @@ import pytest
 from corotui.cluster.events import Purpose
 from corotui.cluster.model import Node
 from corotui.errors import NodeUnreachableError
-from corotui.monitor import log, stream
+from corotui.monitor import journal_stream, stream
 from corotui.monitor import watch as ring_watch
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.links import RingTimers
 from corotui.monitor.model import Ring, RingEvent
@@ -291,7 +291,7 @@ async def test_watch_reports_stopped_daemon() -> None:
 
 
 async def test_watch_keeps_last_status_of_lost_node_and_reconnects_to_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("corotui.monitor.events.ring_timers", lambda views: RingTimers())
+    monkeypatch.setattr("corotui.monitor.events.tracker.ring_timers", lambda views: RingTimers())
     nodes = Nodes(node1="up", other="stopped")
     rings, events = await follow(nodes, {2: ("node1", "gone"), 5: ("node1", "up")}, "node-reachable node1")
     lost = next(ring for ring in rings if not ring.nodes[0].reachable)
@@ -378,10 +378,10 @@ async def test_follow_logs_yields_new_lines_and_cleans_up(tmp_path: Path, monkey
     )
     (tmp_path / "journalctl").chmod(0o755)
     monkeypatch.setattr(
-        log, "with_functions", lambda text: f'PATH={tmp_path}:$PATH\ncorosync_journal() {{ "$@"; }}\n{text}'
+        journal_stream, "with_functions", lambda text: f'PATH={tmp_path}:$PATH\ncorosync_journal() {{ "$@"; }}\n{text}'
     )
     names = ["node1"]
-    async with asyncio.timeout(30), aclosing(log.follow_logs(ThisMachine(), lambda: names)) as lines:
+    async with asyncio.timeout(30), aclosing(journal_stream.follow_logs(ThisMachine(), lambda: names)) as lines:
         first = await anext(lines)
         assert (first.node, first.text) == ("node1", "[TOTEM ] Retransmit List: 5")
         with journal.open("a") as file:

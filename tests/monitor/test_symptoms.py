@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, symptoms_of
 from corotui.monitor.health import HealthKind, HealthProblem, cluster_health
-from corotui.monitor.symptoms import DiagnosisSchedule, symptoms_of
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES
 

@@ -20,7 +20,7 @@ from corotui.monitor.health import HealthState, cluster_health, ring_document
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
-from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.query import unreachable_view
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState

@@ -15,7 +15,7 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.fill import fetch_journals
 from corotui.monitor.history.replay import replay

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from corotui.monitor.hooks import read_hooks
+from corotui.monitor.events.hooks import read_hooks
 from tests.support.interface import interface, ring_events
 
 RECORDS = sorted(Path(__file__).parent.glob("*/interface.json"))

@@ -30,7 +30,7 @@ def test_case_passes_and_restores_the_cluster(
     async def use_service(_: str) -> str:
         return "" if driver.cluster.hosts("db") else "down"
 
-    monkeypatch.setattr("corotui.monitor.client_probe._run_command", use_service)
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", use_service)
     driver.accept(f"failover-test --case {case} --probe-command true")
     (result,) = driver.events("case")
     assert (result["verdict"], result["problems"], result["client_outage"] > 0) == ("as-predicted", [], has_outage)

@@ -120,7 +120,7 @@ def test_plan_says_if_the_new_primary_lacks_a_synchronous_standby(driver: Driver
 @pytest.mark.parametrize("line", ["move db", "standby node1", "reboot node1"])
 def test_configured_probe_runs_in_a_change_but_not_in_a_plan(driver: Driver, monkeypatch, line: str) -> None:
     attempt = AsyncMock(side_effect=lambda _: "" if driver.cluster.hosts("db") else "down")
-    monkeypatch.setattr("corotui.monitor.client_probe._run_command", attempt)
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", attempt)
     configure(driver, 'probe_command = "true"')
     driver.plan(*line.split(), code=4)
     assert not attempt.called
@@ -128,7 +128,7 @@ def test_configured_probe_runs_in_a_change_but_not_in_a_plan(driver: Driver, mon
 
 
 def test_configured_probe_that_fails_does_not_block_a_move(driver: Driver, monkeypatch) -> None:
-    monkeypatch.setattr("corotui.monitor.client_probe._run_command", AsyncMock(return_value="down"))
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", AsyncMock(return_value="down"))
     configure(driver, 'probe_command = "false"')
     assert driver.accept("move db")["client_outage"] is None
 

@@ -30,7 +30,7 @@ def driver(start: Start, monkeypatch: pytest.MonkeyPatch) -> Driver:
     async def use_service(_: str) -> str:
         return "" if driver.cluster.hosts("db") else "down"
 
-    monkeypatch.setattr("corotui.monitor.client_probe._run_command", use_service)
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", use_service)
     return driver
 
 
@@ -56,7 +56,7 @@ def test_probe_measures_the_outage(driver: Driver, line: str) -> None:
 
 @pytest.mark.parametrize("line", ["reboot", "move db node2"])
 def test_probe_must_succeed_first(driver: Driver, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
-    monkeypatch.setattr("corotui.monitor.client_probe._run_command", AsyncMock(return_value="refused"))
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", AsyncMock(return_value="refused"))
     driver.accept(f"{line} {PROBE}", code=4)
     assert (driver.calls, driver.is_interrupted) == ([], False)
 
@@ -66,7 +66,7 @@ def test_change_fails_if_the_client_does_not_recover(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, line: str, boots: int
 ) -> None:
     driver.at(
-        lambda: monkeypatch.setattr("corotui.monitor.client_probe._run_command", AsyncMock(return_value="no")),
+        lambda: monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", AsyncMock(return_value="no")),
         event="step-changed",
     )
     driver.accept(f"{line} {PROBE}", code=1)

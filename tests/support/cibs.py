@@ -15,9 +15,9 @@ from corotui.diagnosis.doctor.from_cib import diagnose_cib
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.review.from_file import review_file
 from corotui.diagnosis.review.model import Review
-from corotui.monitor.pacemaker.obstacles import ObstacleKind
-from corotui.monitor.pacemaker.outages import find_outages
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.outages import find_outages
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.files import CibFile
 from corotui.stack.pacemaker.offline import OfflineCluster, load_cluster, local_shell

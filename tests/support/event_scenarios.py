@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.history.store import changes_in_gap
 from corotui.monitor.model import DeviceView, Ring, RingEvent
 from corotui.stack.pacemaker.replica import Replica, ReplicaState

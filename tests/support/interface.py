@@ -25,7 +25,7 @@ from corotui.conf.codes import CODES
 from corotui.console.keymap.actions import ACTIONS, key_table
 from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory.directory import Directory
-from corotui.monitor.hooks import message, read_hooks
+from corotui.monitor.events.hooks import message, read_hooks
 from corotui.monitor.model import DeviceView, RingEvent
 from corotui.stack.messages.glossary import load_finding_codes
 from corotui.workflow.state import STEP_NAMES, Step

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent, RunningOperation
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.proxmox_ha import HaGuest, HaStatus
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.proxmox.ha import HaGuest, HaStatus
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.awaited import FENCING
 from corotui.stack.pacemaker.cib import Cib, FenceDevice, FencingLevel

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from corotui.monitor.qdevice import QdeviceReport, parse_report
+from corotui.monitor.quorum_device.qdevice import QdeviceReport, parse_report
 from corotui.ssh.remote_script import OutputSection
 
 FOLDER = Path(__file__).parents[1] / "fixtures" / "qdevice"

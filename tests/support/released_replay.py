@@ -43,9 +43,9 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import with_error_reason
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.proxmox_ha import HaStatus
-from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.proxmox.ha import HaStatus
+from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import Observations, PairObservation

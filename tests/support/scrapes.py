@@ -14,8 +14,8 @@ from corotui.cli.exporter.series import BackgroundResults, ring_metrics
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.model import Ring
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.proxmox_ha import HaGuest, HaStatus
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.proxmox.ha import HaGuest, HaStatus
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.redundancy import with_redundancy

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from corotui.monitor.pacemaker.codes import STANDBY_UNFIT
+from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT
 from corotui.stack.pacemaker.replica import ReplicaState
 from tests.support.nodes.cli_runner import printed_plan
 from tests.support.vms.actions import Lab, run_corotui

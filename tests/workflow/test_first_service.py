@@ -11,7 +11,7 @@ from ipaddress import ip_address
 import pytest
 
 from corotui.console.render.first_service import next_command
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthState, cluster_health
 from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.cib import Cib

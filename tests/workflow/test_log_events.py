@@ -12,9 +12,9 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource
+from corotui.monitor.events.from_logs import FencedDeparture, LoggedEvents
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.logged_events import FencedDeparture, LoggedEvents
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.suspensions import Gaps

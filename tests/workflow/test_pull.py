@@ -10,7 +10,7 @@ from corotui.changes.config.baseline import read_baseline
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
-from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes
 from corotui.stack.facts.model import Corosync, File, NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.workflow.earlier_files import read_files

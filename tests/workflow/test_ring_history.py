@@ -13,13 +13,13 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.monitor.event_kinds import EventSource
+from corotui.monitor.events.kinds import EventSource
+from corotui.monitor.events.released_text import RELEASED_SOURCES
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.released_text import RELEASED_SOURCES
 from corotui.ssh.fanout import Shells
 from corotui.workflow import ring
 from corotui.workflow.state import WorkflowState

@@ -19,7 +19,7 @@ from corotui.engine.approve.approval import approve
 from corotui.engine.approve.refusal import Override
 from corotui.engine.requests import ConfRequest
 from corotui.errors import RefusedError
-from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes
+from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import EndState
 from corotui.setup.prerequisites.table import PREREQUISITES

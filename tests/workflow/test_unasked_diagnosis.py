@@ -15,10 +15,10 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.examine import Agents, Examination
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.diagnosis_trigger import symptoms_of
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.store import latest_events
 from corotui.monitor.model import RingEvent
-from corotui.monitor.symptoms import symptoms_of
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
 from tests.support.open_workflow import opened
@@ -222,8 +222,8 @@ async def test_bug_in_the_diagnosis_is_reported_once_and_monitoring_continues(sc
         "corotui.workflow.ring.fill_last_gap",
         "corotui.workflow.log_events.LogEventReader.read",
         "corotui.monitor.history.record.make_sample",
-        "corotui.monitor.service_watch.query_replicas",
-        "corotui.monitor.service_watch.query_blocked",
+        "corotui.monitor.services.watch.query_replicas",
+        "corotui.monitor.services.watch.query_blocked",
         "corotui.monitor.stability.watch.logged_past",
     ],
 )
@@ -231,7 +231,7 @@ async def test_bug_in_background_work_does_not_end_monitoring(
     scene: Scene, monkeypatch, survived_bugs, function
 ) -> None:
     monkeypatch.setattr(function, Mock(side_effect=KeyError(function)))
-    monkeypatch.setattr("corotui.monitor.service_watch.SETTLED", 0.01)
+    monkeypatch.setattr("corotui.monitor.services.watch.SETTLED", 0.01)
     async with scene.watching():
         await scene.several_polls()
         scene.stop_node3()

@@ -13,10 +13,10 @@ from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.engine.record.journal import RESOURCES, Journal, RunState, RunSubject
 from corotui.engine.record.unfinished import with_unfinished
-from corotui.monitor.change_record import KnownChanges
+from corotui.monitor.changes.record import KnownChanges
 from corotui.monitor.health import HealthState, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pacemaker.findings import with_pacemaker
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.stack.pacemaker.status_xml import parse_status
 
 NAMES = ("node1", "node2", "node3")

@@ -11,7 +11,7 @@ from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.edit import set_option
 from corotui.errors import AuthenticationError, UsageError
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView

@@ -33,8 +33,8 @@ from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.stages import Stage
 from corotui.engine.predict.takeovers import agent_warnings, has_election, locked_out, takeover_risks
 from corotui.errors import WorkError
-from corotui.monitor.client_probe import configured_probe
 from corotui.monitor.expected import expected_ring
+from corotui.monitor.services.client_probe import configured_probe
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.commands import scenario_commands

@@ -10,7 +10,7 @@ from corotui.engine.approve.refusal import Refusal
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import Journal, RunState
 from corotui.errors import CorotuiError
-from corotui.monitor.outside_changes import CHANGED_ON_NODES, Baseline, Nodelist, OutsideChanges
+from corotui.monitor.changes.outside import CHANGED_ON_NODES, Baseline, Nodelist, OutsideChanges
 
 
 def read_baseline(directory: Directory) -> Baseline:

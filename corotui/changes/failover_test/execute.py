@@ -31,7 +31,7 @@ from corotui.engine.record.report_file import deliver_report
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError
-from corotui.monitor.client_probe import describe_probe
+from corotui.monitor.services.client_probe import describe_probe
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.shell import Shell
 

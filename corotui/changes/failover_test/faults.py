@@ -16,7 +16,7 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of
 from corotui.engine.nodes.service import START_DEVICE
 from corotui.errors import CommandTimeoutError, NodeUnreachableError, WorkError
-from corotui.monitor.failover_marks import TABLE, UNIT
+from corotui.monitor.changes.failover_marks import TABLE, UNIT
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 

@@ -19,7 +19,7 @@ from corotui.engine.predict.situation import Situation
 from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.liveness import LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.model import RingEvent
-from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
+from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes, unread_primary

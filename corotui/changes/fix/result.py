@@ -10,7 +10,7 @@ from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.parts import is_same_fault
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.pacemaker.codes import UNCLEAN, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.codes import UNCLEAN, WRITES_BLOCKED
 from corotui.stack.replication.repair import DataDamage
 
 _LINK_SYMPTOMS = (LINK_DOWN, PACKET_LOSS, "silent-drop")

@@ -36,9 +36,9 @@ from corotui.engine.record.steps import JournaledRun
 from corotui.errors import RefusedError, WorkError, known_errors
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
-from corotui.monitor.qdevice import parse_certificate
-from corotui.monitor.qnetd import parse_clients
 from corotui.monitor.query import query_ring
+from corotui.monitor.quorum_device.qdevice import parse_certificate
+from corotui.monitor.quorum_device.qnetd import parse_clients
 from corotui.setup.prerequisites.packages import install_packages
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, RemoteScript, required_text

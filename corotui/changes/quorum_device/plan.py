@@ -25,8 +25,8 @@ from corotui.engine.predict.impact import NO_IMPACT, Impact, Rollback
 from corotui.engine.predict.unknowns import is_unread
 from corotui.errors import RefusedError
 from corotui.monitor.model import Ring
-from corotui.monitor.qdevice import Certificate, QdeviceReport
-from corotui.monitor.qnetd import DATABASE
+from corotui.monitor.quorum_device.qdevice import Certificate, QdeviceReport
+from corotui.monitor.quorum_device.qnetd import DATABASE
 from corotui.patterns import regex
 from corotui.stack.facts.interface_stack import is_host_internal
 from corotui.stack.facts.model import IpAddress, NodeFacts

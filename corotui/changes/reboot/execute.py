@@ -34,8 +34,8 @@ from corotui.engine.record.report_file import deliver_report
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError
-from corotui.monitor.client_probe import describe_probe
 from corotui.monitor.health import HealthKind, ring_problems
+from corotui.monitor.services.client_probe import describe_probe
 
 _LAST_QUERY_LIMIT = 15.0
 

@@ -12,7 +12,7 @@ from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line
 from corotui.diagnosis.resets.proxmox import ProxmoxHa, fetch_proxmox
 from corotui.errors import WorkError
-from corotui.monitor.proxmox_ha import HaGuest, HaStatus, fetch_ha
+from corotui.monitor.proxmox.ha import HaGuest, HaStatus, fetch_ha
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript
 from corotui.ssh.shell import Shell

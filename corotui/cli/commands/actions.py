@@ -22,7 +22,7 @@ from corotui.cli.session import take_directory
 from corotui.cluster.model import Cluster
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import UsageError
-from corotui.monitor.client_probe import probe_of
+from corotui.monitor.services.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

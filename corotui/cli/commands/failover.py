@@ -13,7 +13,7 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_text
 from corotui.engine.approve.approval import Approved
 from corotui.engine.outcome import Outcome
-from corotui.monitor.client_probe import probe_of
+from corotui.monitor.services.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

@@ -22,7 +22,7 @@ from corotui.cli.exporter.series import ring_metrics
 from corotui.cli.output import Output, print_note
 from corotui.cli.session import open_workflow
 from corotui.errors import WorkError
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.model import Ring
 
 

@@ -21,8 +21,8 @@ from corotui.conf.document import cluster_name, parse
 from corotui.engine.approve.plan_text import describe_plan
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import describe_votes, voting_view
-from corotui.monitor.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.monitor.quorum import members_without_device
+from corotui.monitor.quorum_device.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device
 from corotui.workflow.workflow import Workflow

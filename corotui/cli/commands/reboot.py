@@ -14,7 +14,7 @@ from corotui.cli.session import take_directory
 from corotui.engine.approve.plan_text import PlanText, describe_plan
 from corotui.engine.record.report_file import check_report_path
 from corotui.errors import UsageError
-from corotui.monitor.client_probe import probe_of
+from corotui.monitor.services.client_probe import probe_of
 from corotui.workflow.workflow import Workflow
 
 

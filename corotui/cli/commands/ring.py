@@ -28,7 +28,9 @@ from corotui.console.render.timeline import render_legend, render_timeline, time
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.events.hooks import hooked, read_hooks
+from corotui.monitor.events.kinds import EventFields, EventKind
+from corotui.monitor.events.resources import outages_in
 from corotui.monitor.health import cluster_health, ring_document
 from corotui.monitor.history.fill import replay_since
 from corotui.monitor.history.store import (
@@ -41,10 +43,8 @@ from corotui.monitor.history.store import (
     stored_past,
     views_of,
 )
-from corotui.monitor.hooks import hooked, read_hooks
 from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.resource_events import outages_in
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import describe_missed, loss_events, with_losses

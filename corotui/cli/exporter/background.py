@@ -11,7 +11,7 @@ from corotui.cli.exporter.series import BackgroundResults
 from corotui.cluster.events import EventSink, Note
 from corotui.errors import is_known_error, known_errors
 from corotui.monitor.bug_log import BugLog
-from corotui.monitor.event_kinds import FROM_LOGS
+from corotui.monitor.events.kinds import FROM_LOGS
 from corotui.monitor.model import Ring, RingEvent
 from corotui.workflow.workflow import Workflow
 

@@ -12,7 +12,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from corotui.classes import dataclass
 from corotui.cluster.text import outgoing_line
 from corotui.diagnosis.review.model import Review
-from corotui.monitor.event_kinds import FROM_LOGS, EventKind
+from corotui.monitor.events.kinds import FROM_LOGS, EventKind
 from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows

@@ -12,7 +12,7 @@ from corotui.cluster.short_names import full_name
 from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.engine.record.report_file import check_report_path
 from corotui.errors import UsageError
-from corotui.monitor.client_probe import probe_of
+from corotui.monitor.services.client_probe import probe_of
 from corotui.workflow.fencing_stage import monitored_cib
 from corotui.workflow.reboots import chosen_nodes
 from corotui.workflow.state import WorkflowState

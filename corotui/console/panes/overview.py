@@ -35,7 +35,7 @@ from corotui.console.render.reboot import is_explained, planned_condition, rende
 from corotui.console.render.ring import as_planned, render_events, render_quorum_services
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthKind
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.model import Ring

@@ -47,7 +47,7 @@ from corotui.monitor.history.store import (
     load_link_metrics,
     load_past_ring,
 )
-from corotui.monitor.log import MergedLog
+from corotui.monitor.journal_stream import MergedLog
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.ready import Need
 from corotui.monitor.stability.model import WEEK

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from corotui.cluster.finding import Severity
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
-from corotui.monitor.pacemaker.codes import UNFENCEABLE
+from corotui.monitor.pacemaker_checks.codes import UNFENCEABLE
 from corotui.stack.pacemaker.commands import disable_fencing
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib
 from corotui.workflow.first_service import creation_lines, example_address, has_no_service, unmoved_address

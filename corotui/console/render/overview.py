@@ -26,7 +26,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
-from corotui.monitor.pacemaker.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
+from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus

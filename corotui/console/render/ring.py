@@ -28,10 +28,10 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.event_kinds import EventKind, Wording
+from corotui.monitor.events.kinds import EventKind, Wording
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import NodeView, Ring, RingEvent
-from corotui.monitor.pmxcfs import pmxcfs_summary
+from corotui.monitor.proxmox.pmxcfs import pmxcfs_summary
 from corotui.monitor.quorum import members_without_device
 from corotui.monitor.ready import ring_need
 from corotui.monitor.stability.text import count_losses

@@ -19,9 +19,9 @@ from corotui.diagnosis.doctor.incident_findings import with_incidents
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
+from corotui.monitor.changes.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 
 
 @dataclass(frozen=True, slots=True)

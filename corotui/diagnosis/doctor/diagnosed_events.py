@@ -10,7 +10,7 @@ from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assessment import explains
 from corotui.diagnosis.doctor.parts import part_of, recorded_finding
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 
 if TYPE_CHECKING:
     from corotui.monitor.model import RingEvent

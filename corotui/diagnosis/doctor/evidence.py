@@ -18,9 +18,9 @@ from corotui.diagnosis.doctor.network_state import NetworkState
 from corotui.monitor.liveness import LifeProbes
 from corotui.monitor.model import ClientAttempt, NodeView
 from corotui.monitor.node_report import KnetCounters, NodeReport
-from corotui.monitor.pacemaker.host import PacemakerHost
-from corotui.monitor.qdevice import QdeviceReport
-from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.pacemaker_checks.host import PacemakerHost
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
+from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.monitor.stability.ring_log import NodeLog
 from corotui.stack.facts.daemons import DaemonProcess, Service
 from corotui.stack.facts.model import IpAddress, NodeFacts

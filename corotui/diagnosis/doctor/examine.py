@@ -37,13 +37,13 @@ from corotui.diagnosis.doctor.remedies import is_removed
 from corotui.diagnosis.doctor.survey import survey
 from corotui.diagnosis.doctor.traffic import suspects_packet_loss
 from corotui.errors import CorotuiError
+from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import RingEvent
-from corotui.monitor.outside_changes import Baseline, Nodelist, find_outside_changes, prevailing
-from corotui.monitor.qdevice import QdeviceReport
-from corotui.monitor.qnetd import QnetdReport
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
-from corotui.monitor.service_probes import try_services
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
+from corotui.monitor.quorum_device.qnetd import QnetdReport
+from corotui.monitor.services.probes import try_services
 from corotui.monitor.stability.model import RingPast
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell

@@ -24,8 +24,8 @@ from corotui.diagnosis.doctor.symptoms import STOPPED_DAEMONS, FindingSubject, s
 from corotui.diagnosis.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
-from corotui.monitor.pacemaker.codes import READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
-from corotui.monitor.service_probes import PROBE_FAILED
+from corotui.monitor.pacemaker_checks.codes import READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.services.probes import PROBE_FAILED
 from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.agents import traits_of

@@ -11,8 +11,8 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.causes.pacemaker import explained
 from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pacemaker.nodes import general_findings, remembered_node
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.nodes import general_findings, remembered_node
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.offline import OfflineCluster
 from corotui.stack.pacemaker.services import ServiceState

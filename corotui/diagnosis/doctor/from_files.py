@@ -29,8 +29,8 @@ from corotui.diagnosis.doctor.past_events import diagnose_archive
 from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
 from corotui.diagnosis.doctor.status_picture import agrees
 from corotui.errors import CorotuiError, FileError
-from corotui.monitor.pacemaker.codes import STANDBY_UNFIT
-from corotui.monitor.pacemaker.nodes import remembered_node
+from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT
+from corotui.monitor.pacemaker_checks.nodes import remembered_node
 from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report
 from corotui.stack.logs.gap_text import gap_text
 from corotui.stack.logs.material import Material

@@ -29,9 +29,9 @@ from corotui.diagnosis.doctor.network_state import NETWORK_SECTIONS, parse_netwo
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
-from corotui.monitor.qdevice import QDEVICE_SECTIONS, QDEVICE_TOPICS
-from corotui.monitor.qdevice import parse_report as parse_qdevice
 from corotui.monitor.query import fetch_report, named_views, unreachable_view
+from corotui.monitor.quorum_device.qdevice import QDEVICE_SECTIONS, QDEVICE_TOPICS
+from corotui.monitor.quorum_device.qdevice import parse_report as parse_qdevice
 from corotui.monitor.stability.model import RECENT
 from corotui.monitor.stability.ring_log import READ_RECENT, RING_LOG_FUNCTION, NodeLog, parse_ring_log
 from corotui.patterns import regex

@@ -11,10 +11,10 @@ from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
-from corotui.monitor.symptoms import Symptoms, symptoms_of
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.evidence import NodeEvidence

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.gaps import Topic
-from corotui.monitor.failover_marks import TABLE, UNIT
+from corotui.monitor.changes.failover_marks import TABLE, UNIT
 from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection, text_seen
 from corotui.stack.facts.model import NodeFacts

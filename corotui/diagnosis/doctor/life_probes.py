@@ -11,11 +11,11 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.reading import Unread
 from corotui.errors import AuthenticationError, CommandTimeoutError, CorotuiError, HostKeyError, NodeUnreachableError
-from corotui.monitor import qdevice
 from corotui.monitor.liveness import POWER_NOT_QUERIED, LifeProbes, PowerAnswer
 from corotui.monitor.model import NodeView
-from corotui.monitor.qdevice import QdeviceReport
-from corotui.monitor.qnetd import QnetdReport
+from corotui.monitor.quorum_device import qdevice
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
+from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.ssh.fanout import Shells, gather_or_raise, on_nodes
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -16,8 +16,8 @@ from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.listeners import PACEMAKER_UNIT
 from corotui.diagnosis.doctor.symptoms import FindingSubject
-from corotui.monitor.pacemaker.corrections import remount_step
-from corotui.monitor.pacemaker.failures import named_paths
+from corotui.monitor.pacemaker_checks.corrections import remount_step
+from corotui.monitor.pacemaker_checks.failures import named_paths
 from corotui.patterns import regex
 from corotui.stack.logs.last_errors import names_system_error
 

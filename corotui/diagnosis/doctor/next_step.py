@@ -27,11 +27,12 @@ from corotui.diagnosis.doctor.fencing_loops import FENCING_LOOP
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.steps import prevents_start
+from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.pacemaker.codes import (
+from corotui.monitor.pacemaker_checks.codes import (
     DEVICE_DOWN,
     HELD,
     PACEMAKER_UNKNOWN,
@@ -41,10 +42,9 @@ from corotui.monitor.pacemaker.codes import (
     UNCLEAN,
     WRITES_BLOCKED,
 )
-from corotui.monitor.pacemaker.fencing import fencing_obstacle
-from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.monitor.pmxcfs import DIVERGED
-from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.proxmox.pmxcfs import DIVERGED
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource

@@ -19,7 +19,7 @@ from corotui.diagnosis.doctor.saved_facts import SavedFacts
 from corotui.diagnosis.doctor.saved_status import SavedStatus, read_status
 from corotui.diagnosis.doctor.status_findings import status_findings
 from corotui.diagnosis.doctor.status_picture import NodeQuorum, compare_statuses, membership_findings
-from corotui.monitor.pacemaker.nodes import failures_of, remembered_node
+from corotui.monitor.pacemaker_checks.nodes import failures_of, remembered_node
 from corotui.monitor.tools import parse_quorum
 from corotui.patterns import regex
 from corotui.ssh.remote_script import text_seen

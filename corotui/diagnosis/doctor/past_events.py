@@ -21,11 +21,11 @@ from corotui.diagnosis.doctor.incident_findings import incident_finding
 from corotui.diagnosis.incidents.cluster_events import fenced_departures
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.selection import nearest
-from corotui.monitor.event_kinds import FROM_LOGS, EventKind, EventSource
+from corotui.monitor.events.from_logs import LoggedEvents
+from corotui.monitor.events.kinds import FROM_LOGS, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing, names_from_conf
 from corotui.monitor.history.replay import replay
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.logged_events import LoggedEvents
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, RingEvent
 from corotui.monitor.node_report import parse_report

@@ -16,9 +16,9 @@ from corotui.diagnosis.doctor.error_findings import retry_remedy
 from corotui.diagnosis.doctor.file_subjects import SOME_NODE, STOPPED_RESOURCES
 from corotui.diagnosis.doctor.saved_status import SavedStatus
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pacemaker.codes import INSTANCE_MISSING, STANDBY_UNFIT
-from corotui.monitor.pacemaker.findings import PacemakerChecks
-from corotui.monitor.pacemaker.nodes import failure_evidence, failures_of
+from corotui.monitor.pacemaker_checks.codes import INSTANCE_MISSING, STANDBY_UNFIT
+from corotui.monitor.pacemaker_checks.findings import PacemakerChecks
+from corotui.monitor.pacemaker_checks.nodes import failure_evidence, failures_of
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.pacemaker.values import INFINITY, PROMOTION_SCORE, format_score, parse_score

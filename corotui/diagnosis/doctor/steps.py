@@ -14,10 +14,10 @@ from corotui.diagnosis.doctor.causes import data, dead_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.parts import part_of
 from corotui.diagnosis.doctor.standing import pending_merge
+from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.membership import MAJORITY_LOST
-from corotui.monitor.pmxcfs import DIVERGED
-from corotui.monitor.service_probes import PROBE_FAILED
-from corotui.monitor.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.proxmox.pmxcfs import DIVERGED
+from corotui.monitor.services.probes import PROBE_FAILED
 
 _DURING_SPLIT = (
     "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."

@@ -15,12 +15,12 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED
 from corotui.diagnosis.doctor.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.monitor import pmxcfs
 from corotui.monitor.links import LINK_DOWN
-from corotui.monitor.pacemaker.codes import MISPLACED, READ_ONLY, STOPPED
-from corotui.monitor.pacemaker.failures import blocking_unit, logged_quotes, stated_reason
-from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY, STOPPED
+from corotui.monitor.pacemaker_checks.failures import blocking_unit, logged_quotes, stated_reason
+from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.proxmox import pmxcfs
 from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.quotes import Quote

@@ -24,9 +24,9 @@ from corotui.diagnosis.incidents.model import (
     IncidentReport,
     TriggerKind,
 )
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource
+from corotui.monitor.events.from_logs import FencedDeparture, LoggedEvents
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource
 from corotui.monitor.history.store import SAME_EVENT
-from corotui.monitor.logged_events import FencedDeparture, LoggedEvents
 from corotui.monitor.model import RingEvent
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogSet

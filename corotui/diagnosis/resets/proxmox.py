@@ -15,7 +15,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.cluster.reading import Absent, Unread
 from corotui.diagnosis.resets.values import parse_assignments
-from corotui.monitor.proxmox_ha import MASTER_IDLE_AFTER
+from corotui.monitor.proxmox.ha import MASTER_IDLE_AFTER
 from corotui.ssh.remote_script import FramedScript, OutputSection, read_section, read_text, text_seen
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState, as_object, load_json, parse_pmxcfs

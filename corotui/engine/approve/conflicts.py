@@ -8,7 +8,7 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.engine.approve.refusal import Refusal
 from corotui.errors import RefusedError
-from corotui.monitor.unfinished import UnfinishedChange
+from corotui.monitor.changes.unfinished import UnfinishedChange
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ from corotui.cluster.phrasing import format_clock
 from corotui.engine.observe.waits import cancel
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError
-from corotui.monitor import client_probe
-from corotui.monitor.client_probe import describe_probe
+from corotui.monitor.services import client_probe
+from corotui.monitor.services.client_probe import describe_probe
 from corotui.ssh import fanout
 
 INTERVAL = 0.2

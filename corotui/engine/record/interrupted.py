@@ -17,7 +17,7 @@ from corotui.engine.record.journal import CHECKED_SERVICES, Journal, RunRecord, 
 from corotui.engine.record.progress import SavedProgress, read_progress
 from corotui.engine.record.takeover import Takeover, refuse_takeover
 from corotui.engine.record.unfinished import find_unfinished, foreign_changes, own_runs, read_node_changes
-from corotui.monitor.change_record import RecordedChange, newest_record
+from corotui.monitor.changes.record import RecordedChange, newest_record
 from corotui.ssh.fanout import Shells
 
 Kinds = Sequence[KindOfChange[Any]]  # Any: each kind has its own type of record

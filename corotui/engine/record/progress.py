@@ -11,7 +11,7 @@ from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise
 from corotui.cluster.events import Purpose
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.record.journal import JournalEntry
-from corotui.monitor.change_record import RecordedChange
+from corotui.monitor.changes.record import RecordedChange
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.lock import RECORD_FOLDER
 from corotui.ssh.remote_script import RemoteScript

@@ -18,7 +18,7 @@ from corotui.engine.record.progress import SavedProgress
 from corotui.engine.record.unfinished import count_takeovers, foreign_changes, own_runs, summarize_run
 from corotui.engine.site import Site
 from corotui.errors import CorotuiError, LockedError, WorkError
-from corotui.monitor.change_record import ChangeRecord, ClosedChange, RecordedChange, newest_record
+from corotui.monitor.changes.record import ChangeRecord, ClosedChange, RecordedChange, newest_record
 from corotui.ssh.connections import ReconnectingShell
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import RECORD_FOLDER, ClusterLock, lock_nodes

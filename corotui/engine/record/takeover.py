@@ -14,8 +14,8 @@ from corotui.cluster.text import visible_line
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.record.journal import JournalEntry
 from corotui.errors import RefusedError
-from corotui.monitor.change_record import RecordedChange
-from corotui.monitor.unfinished import UnfinishedChange
+from corotui.monitor.changes.record import RecordedChange
+from corotui.monitor.changes.unfinished import UnfinishedChange
 
 OTHER_DIRECTORY: Final = "other-directory"
 """Refusal code for a change that only its own directory can recover."""

@@ -19,7 +19,7 @@ from corotui.engine.record.journal import (
     is_in_maintenance,
     is_in_progress,
 )
-from corotui.monitor.change_record import (
+from corotui.monitor.changes.record import (
     SECTION,
     ChangeRecord,
     KnownChanges,
@@ -28,8 +28,8 @@ from corotui.monitor.change_record import (
     newest_record,
     parse_node_changes,
 )
+from corotui.monitor.changes.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.monitor.model import Ring
-from corotui.monitor.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, text_seen
 from corotui.ssh.shell import Shell

@@ -13,7 +13,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
-from corotui.monitor.event_kinds import EventSource
+from corotui.monitor.events.kinds import EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import REPLAYED_KINDS, replay
 from corotui.monitor.history.store import (

@@ -13,7 +13,7 @@ from functools import cache
 from string import Formatter
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.event_kinds import (
+from corotui.monitor.events.kinds import (
     HISTORY_ONLY,
     EventFields,
     EventKind,
@@ -22,8 +22,13 @@ from corotui.monitor.event_kinds import (
     QuorumChange,
     Wording,
 )
+from corotui.monitor.events.released_text import (
+    RELEASED_CAUSES,
+    RELEASED_CLUSTER_TEXTS,
+    RELEASED_SOURCES,
+    RELEASED_TEXTS,
+)
 from corotui.monitor.model import ErrorReason, NodeView, RingEvent
-from corotui.monitor.released_text import RELEASED_CAUSES, RELEASED_CLUSTER_TEXTS, RELEASED_SOURCES, RELEASED_TEXTS
 from corotui.patterns import regex
 
 _PLACEHOLDERS = {

@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.classes import dataclass
-from corotui.monitor.event_kinds import EventKind, EventSource
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.kinds import EventKind, EventSource
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LoggedLine, NodeView, Ring, RingEvent

@@ -25,8 +25,9 @@ from corotui.cluster.finding import Severity
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
-from corotui.monitor.event_kinds import DEPARTURES, FROM_LOGS, RECOVERIES, RETURNS, EventFields, EventKind, EventSource
-from corotui.monitor.events import ChangeTracker
+from corotui.monitor.events.kinds import DEPARTURES, FROM_LOGS, RECOVERIES, RETURNS, EventFields, EventKind, EventSource
+from corotui.monitor.events.resources import outages_in
+from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
 from corotui.monitor.history.past import INTERVAL_TABLES, PastTables
@@ -34,7 +35,6 @@ from corotui.monitor.history.past import TABLES as PAST_TABLES
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
-from corotui.monitor.resource_events import outages_in
 from corotui.monitor.stability.model import Period, RingPast, RingReading
 
 _T = TypeVar("_T")

@@ -18,7 +18,7 @@ from corotui.stack.pacemaker.services import PacemakerService, ServiceState, res
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
-    from corotui.monitor.proxmox_ha import HaGuest, HaStatus
+    from corotui.monitor.proxmox.ha import HaGuest, HaStatus
     from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_link, format_list
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind, EventSource, Wording
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.flapping import common_ends
 from corotui.monitor.stability.model import (

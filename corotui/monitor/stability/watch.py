@@ -12,7 +12,7 @@ from operator import attrgetter
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
 from corotui.monitor.model import Ring, responding_views
-from corotui.monitor.service_query import OpenShell
+from corotui.monitor.services.query import OpenShell
 from corotui.monitor.stability.assessment import assess, logged_past
 from corotui.monitor.stability.merging import merged_intervals, merged_past, past_after
 from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability

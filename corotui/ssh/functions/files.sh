@@ -47,7 +47,7 @@ is_held() {
 }
 
 # change_state: print the record of unfinished changes, the holder of the node's lock, and the state of the command of
-# `reboot --run`. See ring/change_record.py. Starts no process unless a change is unfinished.
+# `reboot --run`. See monitor/changes/record.py. Starts no process unless a change is unfinished.
 change_state() {
     if [ -f /run/corotui/holder ] && ! flock -n -s /run/corotui/lock true; then
         printf 'holder %s\n' "$(head -n 1 /run/corotui/holder)"

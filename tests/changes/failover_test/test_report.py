@@ -31,8 +31,8 @@ from corotui.engine.observe.probe import Prober
 from corotui.engine.record.report import ReportTable
 from corotui.engine.record.report_file import check_report_path, deliver_report
 from corotui.errors import NodeUnreachableError, UsageError
-from corotui.monitor.client_probe import describe_probe
 from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.services.client_probe import describe_probe
 from corotui.ssh.fanout import Shells
 from tests.support.case_results import NODES, NOON, case_result
 from tests.support.fake_shell import FakeShell

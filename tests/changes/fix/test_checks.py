@@ -14,8 +14,8 @@ from corotui.diagnosis.doctor.life_probes import probe_missing
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.liveness import LifeProbes, LifeState, PowerAnswer, Survivors, liveness_of
 from corotui.monitor.model import DeviceView, LinkView, NodeView
-from corotui.monitor.qdevice import QdeviceReport, QdeviceStatus
-from corotui.monitor.qnetd import QnetdClient, QnetdReport
+from corotui.monitor.quorum_device.qdevice import QdeviceReport, QdeviceStatus
+from corotui.monitor.quorum_device.qnetd import QnetdClient, QnetdReport
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.power.matrix import PowerCell, PowerState
@@ -33,7 +33,7 @@ DISCONNECTED = replace(WITHHELD, status=QdeviceStatus(state="Connect failed"))
 VOTING = replace(WITHHELD, status=QdeviceStatus(state="Connected", casts_vote=True))
 WITH_COMMANDS = {
     "diagnosis/doctor/causes/dead_nodes.py": "the fix itself",
-    "monitor/pacemaker/nodes.py": "printed with its risks for saved files and remote nodes",
+    "monitor/pacemaker_checks/nodes.py": "printed with its risks for saved files and remote nodes",
     "monitor/forced_quorum.py": "the commands of that fix, and of the advice for Proxmox VE, which has its risks",
     "engine/cycle/remote_nodes.py": "how to test the fencing of a healthy remote node",
     "console/help_topics.py": "what a failover test runs",

@@ -34,7 +34,7 @@ from corotui.errors import RefusedError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring
-from corotui.monitor.qdevice import Certificate, QdeviceReport
+from corotui.monitor.quorum_device.qdevice import Certificate, QdeviceReport
 from corotui.stack.facts.model import NodeFacts
 from tests.support.facts_builder import facts, interface
 from tests.support.ring_outputs import node_view

@@ -13,7 +13,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import DeviceView, NodeView, Ring
-from corotui.monitor.qdevice import QdeviceReport
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell
 from tests.support.qdevice_outputs import NAMES, qdevice_reports

@@ -32,10 +32,10 @@ from corotui.engine.record.report_file import check_report_path, deliver_report
 from corotui.engine.record.unfinished import find_unfinished
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError, WorkError
+from corotui.monitor.changes.unfinished import with_unfinished_findings
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthKind, HealthProblem, ring_problems
 from corotui.monitor.model import DeviceView
-from corotui.monitor.unfinished import with_unfinished_findings
 from tests.support.changing_rings import healthy_ring, linked, ring
 
 NAMES = ("node1", "node2", "node3")

@@ -7,7 +7,7 @@ from dataclasses import replace
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
-from corotui.monitor.symptoms import symptoms_of
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from tests.support import console_states
 
 

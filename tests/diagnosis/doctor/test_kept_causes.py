@@ -13,7 +13,7 @@ from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.diagnosis.incidents.model import PreventionKind, UnknownKind
 from corotui.diagnosis.incidents.text import cause_text, short_cause
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.workflow.unasked_diagnosis import diagnosed_event
 from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, RULE, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, ISOLATED, PLANNED_STOP, RETURNED

@@ -28,15 +28,15 @@ from corotui.diagnosis.doctor.impact import describe_impact
 from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
 from corotui.errors import NodeUnreachableError
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
-from corotui.monitor.pacemaker.codes import UNCLEAN
-from corotui.monitor.pacemaker.findings import PacemakerChecks, with_pacemaker
-from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
+from corotui.monitor.pacemaker_checks.codes import UNCLEAN
+from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
+from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold

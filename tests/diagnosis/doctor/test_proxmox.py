@@ -14,8 +14,8 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.remedies import CORRECT_SHARED_CONF
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from corotui.monitor.outside_changes import Baseline, Nodelist
-from corotui.monitor.pmxcfs import CHOOSE_DATABASE
+from corotui.monitor.changes.outside import Baseline, Nodelist
+from corotui.monitor.proxmox.pmxcfs import CHOOSE_DATABASE
 from corotui.ssh.fanout import Shells
 from tests.support.pmxcfs_outputs import FROZEN, NO_CLUSTER, SHARED, STOPPED, mounted
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, findings, no_sleep, remove_from_ring

@@ -20,7 +20,7 @@ from corotui.diagnosis.doctor.report import Bundle, read_document, write_documen
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal, RunSubject
 from corotui.engine.record.qnetd_login import recorded_login
-from corotui.monitor.qnetd import QnetdClient, QnetdReport, parse_qnetd
+from corotui.monitor.quorum_device.qnetd import QnetdClient, QnetdReport, parse_qnetd
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import Firewall

@@ -12,10 +12,10 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.doctor.recorded_causes import recorded_causes
-from corotui.monitor.event_kinds import EventFields, EventKind
+from corotui.monitor.diagnosis_trigger import symptoms_of
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.model import Interval, IntervalKind, Period, RingPast, Stability
-from corotui.monitor.symptoms import symptoms_of
 from tests.support import console_states
 from tests.support.states import NAMES, NOW
 

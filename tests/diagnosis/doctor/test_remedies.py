@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.examine import diagnose_against
 from corotui.diagnosis.doctor.gather import gather
 from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
-from corotui.monitor.outside_changes import Baseline, Nodelist
+from corotui.monitor.changes.outside import Baseline, Nodelist
 from corotui.ssh.fanout import Shells
 from tests.support.doctor_assertions import in_order, numbers_in
 from tests.support.package_conf import PACKAGE_CONF

@@ -25,7 +25,7 @@ from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.past_events import diagnose_archive, diagnose_past
 from corotui.diagnosis.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.legacy import legacy_event
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs import limits

@@ -10,9 +10,9 @@ import pytest
 from corotui.cluster.finding import Severity
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.directory.directory import Directory
-from corotui.monitor.event_kinds import EventCause, EventFields, EventKind
+from corotui.monitor.events.hooks import Hook
+from corotui.monitor.events.kinds import EventCause, EventFields, EventKind
 from corotui.monitor.history.store import RingHistory
-from corotui.monitor.hooks import Hook
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.model import ResourceOutage
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline

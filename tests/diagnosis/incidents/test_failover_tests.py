@@ -10,7 +10,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.model import Confidence, IncidentKind, TriggerKind
 from corotui.diagnosis.incidents.text import cause_text, short_cause
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.stack.logs.kinds import LogKind
 from tests.support.fencing_logs import (
     CRASHED,

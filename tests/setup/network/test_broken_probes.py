@@ -11,7 +11,7 @@ import pytest
 
 from corotui.changes.quorum_device import execute
 from corotui.errors import RefusedError
-from corotui.monitor.qdevice import parse_report
+from corotui.monitor.quorum_device.qdevice import parse_report
 from corotui.setup.network.probing.observe import SizeTrial, try_full_size
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Reply, Request

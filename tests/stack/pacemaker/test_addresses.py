@@ -13,7 +13,7 @@ from corotui.cluster.finding import Severity
 from corotui.engine.approve.approval import required_flags
 from corotui.monitor.health import HealthKind, pacemaker_problems
 from corotui.monitor.model import Ring
-from corotui.monitor.pacemaker.findings import PacemakerChecks
+from corotui.monitor.pacemaker_checks.findings import PacemakerChecks
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.stack.pacemaker.services import ServiceState
 from tests.support.action_plans import plan_of

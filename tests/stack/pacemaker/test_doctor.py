@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.pacemaker.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.offline import local_shell
 from corotui.stack.pacemaker.scheduler import ask_scheduler

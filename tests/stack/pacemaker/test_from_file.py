@@ -12,7 +12,7 @@ import pytest
 
 from corotui.cli import exit_codes
 from corotui.errors import FileError
-from corotui.monitor.pacemaker.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.stack.pacemaker import query
 from corotui.stack.pacemaker.offline import local_shell, with_planned_actions
 from corotui.stack.pacemaker.services import ServiceState

@@ -11,11 +11,11 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import PacemakerChange, Severity
 from corotui.monitor.health import HealthKind, cluster_health, ring_document
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pacemaker.failover import alternatives
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.pacemaker.obstacle_text import delete_meta
-from corotui.monitor.pacemaker.obstacles import ObstacleKind
-from corotui.monitor.pacemaker.view import brief_view
+from corotui.monitor.pacemaker_checks.failover import alternatives
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.pacemaker_checks.obstacle_text import delete_meta
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.view import brief_view
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,

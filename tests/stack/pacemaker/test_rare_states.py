@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from corotui.monitor.pacemaker.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.stack.pacemaker.graph import ActionKind
 from tests.support.cibs import (
     GUEST,

@@ -20,7 +20,7 @@ import pytest
 from corotui import errors
 from corotui.cli import main as cli
 from corotui.cluster.model import ClientProbe
-from corotui.monitor import client_probe
+from corotui.monitor.services import client_probe
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from corotui.monitor.symptoms import symptoms_of
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.workflow.doctor import Doctor
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.status import StatusQuery

@@ -40,8 +40,8 @@ from corotui.diagnosis.review.evaluate import make_review
 from corotui.engine.approve.overrides import impact_refusals
 from corotui.engine.approve.refusal import Refusal
 from corotui.monitor.membership import merge_views
-from corotui.monitor.pacemaker.findings import with_pacemaker
-from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.prerequisites import checks as prerequisites

@@ -14,7 +14,7 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.conf.version import Version
-from corotui.monitor.event_kinds import EventKind
+from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import names_from_conf, ring_from_conf
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.watch import watch

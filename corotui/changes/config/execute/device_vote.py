@@ -18,8 +18,8 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, parse_report
 from corotui.monitor.query import query_ring
+from corotui.monitor.quorum_device.qdevice import SCRIPT, QdeviceReport, find_qdevice_faults, parse_report
 from corotui.ssh.fanout import Shells, StopRequest, attempts, on_each
 
 VOTE_LIMIT = 40.0

@@ -33,7 +33,7 @@ from corotui.engine.record.recorder import locked
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError
-from corotui.monitor.change_record import RecordedChange
+from corotui.monitor.changes.record import RecordedChange
 from corotui.ssh.fanout import Shells, StopRequest, on_each
 from corotui.stack.pacemaker.status import MAINTENANCE_OFF
 

@@ -39,7 +39,7 @@ from corotui.engine.predict.resource_impacts import resource_impacts
 from corotui.engine.predict.votes import Votes, running_votes, votes_in_file
 from corotui.engine.requests import StartOrder
 from corotui.monitor import tools
-from corotui.monitor.outside_changes import (
+from corotui.monitor.changes.outside import (
     NO_BASELINE,
     Baseline,
     Nodelist,

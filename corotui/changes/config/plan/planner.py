@@ -52,7 +52,7 @@ from corotui.engine.predict.inputs import (
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions
 from corotui.monitor import query as ring_query
-from corotui.monitor.outside_changes import NO_BASELINE, Baseline
+from corotui.monitor.changes.outside import NO_BASELINE, Baseline
 from corotui.setup.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.facts.model import NodeFacts

@@ -19,7 +19,7 @@ from corotui.engine.nodes.node_plan import STARTS, ServiceAction
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.inputs import PlanInputs, is_proxmox
-from corotui.monitor.pmxcfs import DIVERGED
+from corotui.monitor.proxmox.pmxcfs import DIVERGED
 from corotui.stack.facts.pmxcfs import PmxcfsState, format_guests
 from corotui.stack.facts.pmxcfs_merge import Merge, MergingNode, predict_merge
 

@@ -15,7 +15,7 @@ from corotui.conf.version import Version
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.impact import QuorumEffect
 from corotui.engine.predict.inputs import PlanInputs, is_proxmox
-from corotui.monitor.outside_changes import CHANGED_ON_NODES
+from corotui.monitor.changes.outside import CHANGED_ON_NODES
 from corotui.patterns import regex
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState

@@ -14,9 +14,9 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.listeners import TcpListener
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.monitor.model import ClientAttempt
-from corotui.monitor.pacemaker.obstacles import DELIBERATE, start_obstacles
-from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.monitor.service_probes import probe_findings
+from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.services.probes import probe_findings
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening
 from corotui.stack.facts.model import IpAddress

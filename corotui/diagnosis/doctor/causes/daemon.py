@@ -32,7 +32,7 @@ from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.traffic import STATS, exited_recently
 from corotui.errors import UNRESPONSIVE_ADVICE
 from corotui.monitor.membership import is_member_for_others, sudo_refusal
-from corotui.monitor.pacemaker.codes import STOPPED as PACEMAKER_STOPPED
+from corotui.monitor.pacemaker_checks.codes import STOPPED as PACEMAKER_STOPPED
 from corotui.patterns import regex
 from corotui.setup.network.names import correct_names_remedy
 from corotui.setup.prerequisites.corosync import conf_diagnostics

@@ -13,10 +13,10 @@ from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
-from corotui.monitor.pacemaker.codes import SUSPENDED, WRITES_BLOCKED
-from corotui.monitor.pacemaker.fencing import fencing_obstacle
-from corotui.monitor.pacemaker.findings import hold_finding
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.codes import SUSPENDED, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
+from corotui.monitor.pacemaker_checks.findings import hold_finding
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.resource import Resource

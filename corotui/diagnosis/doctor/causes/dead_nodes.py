@@ -20,10 +20,10 @@ from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.liveness import POWER_NOT_QUERIED, LifeProbes, LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
-from corotui.monitor.pacemaker.codes import UNCLEAN
-from corotui.monitor.pacemaker.fencing import fencing_obstacle
-from corotui.monitor.pacemaker.nodes import STILL_RUNNING_RISK
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.codes import UNCLEAN
+from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
+from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import pause_command, resumption_remedy
 from corotui.stack.pacemaker.data_loss import describe_data
 from corotui.stack.pacemaker.holds import PAUSED

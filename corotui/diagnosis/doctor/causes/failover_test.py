@@ -11,7 +11,7 @@ from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.injected_fault import InjectedFault, InjectedFaultKind
-from corotui.monitor.failover_marks import TABLE, UNIT
+from corotui.monitor.changes.failover_marks import TABLE, UNIT
 
 FAILOVER_TEST = "failover-test"
 _EFFECTS = {

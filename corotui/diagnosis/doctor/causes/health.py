@@ -9,8 +9,8 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.monitor.health import HealthKind, cluster_health, describe_problems, pacemaker_problems
 from corotui.monitor.membership import DEVICE_NOT_VOTING
-from corotui.monitor.pacemaker.unwatched import can_check, is_unwatched
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.unwatched import can_check, is_unwatched
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 
 
 def missing_votes(context: DiagnosisContext) -> Iterator[Finding]:

@@ -14,15 +14,15 @@ from corotui.diagnosis.doctor.causes.pacemaker_daemons import NOT_JOINED, daemon
 from corotui.diagnosis.doctor.causes.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
-from corotui.monitor.pacemaker.codes import PACEMAKER_UNKNOWN, STOPPED, UNCLEAN
-from corotui.monitor.pacemaker.findings import PacemakerChecks, protection_findings, with_reason
-from corotui.monitor.pacemaker.instances import instance_findings
-from corotui.monitor.pacemaker.nodes import general_findings, split_findings
-from corotui.monitor.pacemaker.obstacles import ObstacleKind, standby_failure
-from corotui.monitor.pacemaker.outages import ServiceOutage, find_outages, is_loss_of_node, outage_finding
-from corotui.monitor.pacemaker.running import dead_resources, services_of
-from corotui.monitor.pacemaker.view import PacemakerView
-from corotui.monitor.unfinished import MAINTENANCE
+from corotui.monitor.changes.unfinished import MAINTENANCE
+from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STOPPED, UNCLEAN
+from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, protection_findings, with_reason
+from corotui.monitor.pacemaker_checks.instances import instance_findings
+from corotui.monitor.pacemaker_checks.nodes import general_findings, split_findings
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind, standby_failure
+from corotui.monitor.pacemaker_checks.outages import ServiceOutage, find_outages, is_loss_of_node, outage_finding
+from corotui.monitor.pacemaker_checks.running import dead_resources, services_of
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 from corotui.stack.pacemaker.surplus_nodes import surplus_members

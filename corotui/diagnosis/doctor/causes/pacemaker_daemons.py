@@ -12,8 +12,8 @@ from corotui.conf.document import running_nodes
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
-from corotui.monitor.pacemaker.codes import STOPPED
-from corotui.monitor.pacemaker.host import PacemakerHost
+from corotui.monitor.pacemaker_checks.codes import STOPPED
+from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import resource_errors, unit_kind
 from corotui.stack.logs.kinds import LogKind

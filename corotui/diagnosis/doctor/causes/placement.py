@@ -15,10 +15,10 @@ from corotui.diagnosis.doctor.evidence import pacemaker_name
 from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.traffic import are_divided
-from corotui.monitor.pacemaker.codes import RUNS_TWICE
-from corotui.monitor.pacemaker.host import PacemakerHost
-from corotui.monitor.pacemaker.nodes import partition_stop
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.codes import RUNS_TWICE
+from corotui.monitor.pacemaker_checks.host import PacemakerHost
+from corotui.monitor.pacemaker_checks.nodes import partition_stop
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig

@@ -19,7 +19,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, is_
 from corotui.diagnosis.doctor.evidence import NodeEvidence, resolved
 from corotui.diagnosis.doctor.remedies import start
 from corotui.diagnosis.doctor.standing import NodeStanding, standing_of
-from corotui.monitor import pmxcfs
+from corotui.monitor.proxmox import pmxcfs
 from corotui.setup.network.names import Resolution
 from corotui.setup.prerequisites.bonds import bond_findings
 from corotui.setup.prerequisites.corosync import conf_diagnostics

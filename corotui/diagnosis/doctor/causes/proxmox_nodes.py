@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, find_own_node_id,
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import part_of
 from corotui.diagnosis.doctor.standing import NodeStanding, pending_merge, proxmox_name, standing_of
-from corotui.monitor import pmxcfs
+from corotui.monitor.proxmox import pmxcfs
 from corotui.stack.facts.pmxcfs import PmxcfsState
 
 REMOVED = "proxmox-node-removed"

@@ -13,8 +13,8 @@ from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.context import DiagnosisContext, addresses_of, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.monitor.membership import DEVICE_NOT_VOTING
-from corotui.monitor.qdevice import NOT_CONNECTED, UNREACHABLE, VOTE_NOT_CAST, QdeviceReport, day
-from corotui.monitor.qnetd import DATABASE, QnetdClient, QnetdReport
+from corotui.monitor.quorum_device.qdevice import NOT_CONNECTED, UNREACHABLE, VOTE_NOT_CAST, QdeviceReport, day
+from corotui.monitor.quorum_device.qnetd import DATABASE, QnetdClient, QnetdReport
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS
 from corotui.stack.logs.last_errors import last_errors

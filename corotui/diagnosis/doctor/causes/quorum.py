@@ -35,11 +35,11 @@ from corotui.diagnosis.doctor.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.remedies import reload_remedy
 from corotui.diagnosis.doctor.traffic import exited_recently, is_accounted_for
-from corotui.monitor import pmxcfs
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
-from corotui.monitor.pacemaker.nodes import partition_stop
-from corotui.monitor.qdevice import find_qdevice_faults
+from corotui.monitor.pacemaker_checks.nodes import partition_stop
+from corotui.monitor.proxmox import pmxcfs
+from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.monitor.stability.flapping import MANY_FAILURES
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind

@@ -8,7 +8,7 @@ from typing import Final
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.services import ServiceState
 
 SHUTDOWN_BLOCKED: Final = "shutdown-blocked"

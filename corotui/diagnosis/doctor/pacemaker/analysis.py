@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from corotui.diagnosis.doctor.pacemaker.intent import loose_colocations
 from corotui.errors import CorotuiError
-from corotui.monitor.pacemaker.failover import nodes_without_failover
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.failover import nodes_without_failover
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib_timeouts import operation_timeout
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -20,8 +20,8 @@ from corotui.diagnosis.doctor.pacemaker.analysis import analyze
 from corotui.diagnosis.doctor.pacemaker.intent import writable_directories
 from corotui.diagnosis.resets.values import parse_assignments
 from corotui.errors import CorotuiError
-from corotui.monitor.pacemaker.host import PacemakerHost, RequiredUnit
-from corotui.monitor.pacemaker.unwatched import can_check, is_unwatched
+from corotui.monitor.pacemaker_checks.host import PacemakerHost, RequiredUnit
+from corotui.monitor.pacemaker_checks.unwatched import can_check, is_unwatched
 from corotui.monitor.query import PacemakerQueries, query_pacemaker_and_cib
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes

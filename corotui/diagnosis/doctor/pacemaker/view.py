@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from corotui.diagnosis.doctor.context import DiagnosisContext
 from corotui.diagnosis.doctor.evidence import pacemaker_name
-from corotui.monitor.pacemaker.view import PacemakerView
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 
 

@@ -1,0 +1,166 @@
+"""Tells the operator what to correct after a failure or, if that is unknown, what to run on which node. Pure."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.commands import command
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.monitor.pacemaker_checks.failures import (
+    blocking_unit,
+    failure_quotes,
+    failure_reason,
+    lacks_agent,
+    named_paths,
+    stated_reason,
+)
+from corotui.monitor.pacemaker_checks.host import RequiredUnit
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.stack.logs.quotes import Gravity, Quote
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
+from corotui.stack.pacemaker.scheduler_output import LooseColocation
+from corotui.stack.pacemaker.values import PROBE
+
+_MAX_QUOTE = 120  # characters
+_LOOKS = {
+    errno.ENOSPC: "`df -h; df -i` on {node} shows which file system is full.",
+    errno.EADDRINUSE: "`ss -ltunp` on {node} shows which process holds each port.",
+    errno.ECONNREFUSED: "Nothing listens at that address. Check the server, and its name with `getent hosts NAME`.",
+}
+"""What to look at after an error of the operating system, whose text is the same in every program."""
+
+
+def correction(view: PacemakerView, resource: Resource) -> str:
+    """Return the steps that precede the cleanup of a resource; empty if no failure is recorded."""
+    # Probes come last. They also run on the nodes from which the resource is banned, which often lack its software.
+    failures = sorted(view.failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
+    if not failures:
+        return ""
+    alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
+    nodes = format_list(sorted({item.node for item in alike}), most=4)
+    # If the nodes disagree, the reason of a single node is more often a side effect.
+    all_reasons = [failure_reason(view, resource, item) for item in alike]
+    first = alike[all_reasons.index(max(all_reasons, key=all_reasons.count))]
+    if unit := blocking_unit(view, resource, first.node):
+        return _unit_step(unit, nodes, first.node)
+    if lacks_agent(resource, first):
+        name = view.config(resource).unit or f"the agent {resource.agent}"
+        return f"Install {name} on {nodes}, or correct its name in the resource."
+    quotes = failure_quotes(view, resource, first)
+    texts = [text for text in (stated_reason(first), *(quote.text for quote in quotes[:3])) if text]
+    paths = named_paths(texts)
+    if step := _mount_step(view, paths, first.node) or _placement_step(view, resource, failures):
+        return step
+    log = f"`{_log_command(view, resource, first, quotes)}` on {first.node}"
+    settings = f"`{command('crm_resource', '--resource', resource.name, '--query-xml')}` on {first.node}"
+    is_agent = resource.agent.startswith("ocf:")  # only these agents choose their exit codes
+    if is_agent and first.exit_code in (ExitCode.INVALID_PARAMETER, ExitCode.NOT_CONFIGURED):
+        change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
+        return (
+            f"Correct the parameters of {resource.name} with `{change}`. {settings} shows them. "
+            f"If they are right, check the program's own configuration file, and run {log}."
+        )
+    if is_agent and first.exit_code == ExitCode.NOT_INSTALLED:
+        return (
+            f"Install what the agent needs on {nodes}, or correct the parameter that names it. {settings} shows them."
+        )
+    if first.timed_out:
+        return f"Run {log} to see what the {first.task} waited for. If it only needs more time, raise its timeout."
+    if denied := named_paths([text for text in texts if os.strerror(errno.EACCES) in text]):
+        owners = command("namei", "-l", denied[0])
+        return (
+            f"Give the service access to {denied[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
+        )
+    reasons = [*(quote.text for quote in quotes if quote.gravity >= Gravity.WARNING), stated_reason(first)]
+    error = f'"{excerpt(reasons[0].rstrip(". "), _MAX_QUOTE)}"'
+    for number, look in _LOOKS.items():
+        if os.strerror(number) in reasons[0]:
+            return f"Correct the error {error} on {nodes}. {look.format(node=first.node)}"
+    if any(text != stated_reason(first) for text in reasons):
+        return f"Correct the error {error} on {nodes}. {log} shows its context."
+    find = command("find", "/var/log", "-type", "f", "-newermt", f"@{first.log_period[0]:.0f}")
+    own_log = f"If it shows no cause, read the program's own log. `{find}` lists the logs that were written since."
+    if reasons[0]:
+        return f"Find out why the agent reports {error} on {nodes}, with {log}. {own_log}"
+    return f"Run {log} to see why the {first.task} failed, and correct that. {own_log}"
+
+
+def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, quotes: Sequence[Quote]) -> str:
+    if quotes and quotes[0].source.startswith("/"):
+        return command("tail", "-n", "50", quotes[0].source)
+    since, until = failure.log_period
+    words = ["journalctl", "--no-pager", f"--since=@{since:.0f}", f"--until=@{until:.0f}"]
+    # If the unit has logged no reason, another program may have.
+    if view.config(resource).unit and any(quote.gravity >= Gravity.WARNING for quote in quotes):
+        tags = [quote.line.program for quote in quotes[:1] if quote.line and quote.line.pid != 1]
+        # journald does not find the unit of a process that has already exited.
+        words += ["-t", tags[0]] if tags else ["-u", view.config(resource).unit]
+    return command(*words)
+
+
+def _unit_step(unit: RequiredUnit, nodes: str, first: str) -> str:
+    status = f"`{command('systemctl', 'status', unit.name)}` on {first} shows its state and its last messages."
+    if unit.state == "masked":
+        return f"Run `{command('systemctl', 'unmask', unit.name)}` on {nodes}."
+    if unit.state == "not-found":
+        return f"Install {unit.name} on {nodes}, or remove it from {unit.relation}= of {unit.parent}."
+    if unit.name.endswith(".device"):
+        return f"Attach the device of {unit.name} to {nodes}. `lsblk` on {first} lists the block devices."
+    if unit.state == "activating":
+        return f"Let {unit.name} finish its start on {nodes}, or correct what it is waiting for. {status}"
+    if unit.state == "inactive":
+        start = command("systemctl", "start", unit.name)
+        return f"Run `{start}` on {nodes}. {unit.parent} has {unit.relation}=, which does not start it."
+    return f"Correct what keeps {unit.name} from starting on {nodes}. {status}"
+
+
+def _mount_step(view: PacemakerView, paths: Sequence[str], node: str) -> str:
+    for name in view.hosts[node].read_only if node in view.hosts else ():
+        directory = view.cib.config(name).parameters.get("directory", "")
+        if any(PurePosixPath(path).is_relative_to(directory) for path in paths):
+            return remount_step(directory, node)
+    return ""
+
+
+def remount_step(directory: str, node: str) -> str:
+    """Return the steps that make a read-only file system writable again."""
+    remount = command("mount", "-o", "remount,rw", directory)
+    return (
+        f"Run `journalctl --no-pager -k -n 50` on {node}. If it shows errors of the storage or the file system, repair "
+        f"those first; fsck needs the resource stopped. Otherwise run `{remount}` on {node}."
+    )
+
+
+def _placement_step(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> str:
+    """A resource that needs the primary, such as a file system on DRBD, fails beside every other instance."""
+    for colocation in view.scheduler.loose_colocations:
+        promoted = {node for member in view.members(colocation.clone) for node in member.promoted}
+        is_own = resource in view.members(colocation.dependent)
+        if is_own and promoted and not any(item.node in promoted or item.task != "start" for item in failures):
+            return f"{resource.name} was started beside a replica. {role_step(view, colocation)}"
+    return ""
+
+
+def role_step(view: PacemakerView, colocation: LooseColocation) -> str:
+    """Return the step that ties a colocation to the promoted instance."""
+    if colocation.has_sets:
+        return (
+            f'In {colocation.name}, put {colocation.clone} in a resource set of its own, with role="{colocation.role}".'
+        )
+    element = ET.Element("rsc_colocation", {"id": colocation.name, "with-rsc-role": colocation.role})
+    line = command("cibadmin", "--modify", "--xml-text", ET.tostring(element, encoding="unicode"))
+    return f"Run `{line}` on {view.state.asked}."
+
+
+def waiting_step(view: PacemakerView, resource: Resource, action: AgentAction) -> str:
+    """Return the step that shows what an unfinished action is waiting for."""
+    blocking = blocking_unit(view, resource, action.node)
+    unit = blocking.name if blocking else view.config(resource).unit
+    # The processes of an agent are children of Pacemaker's executor.
+    line = command("systemctl", "status", unit or "pacemaker")
+    return f"Run `{line}` on {action.node} to see which process the {action.task} is waiting for."

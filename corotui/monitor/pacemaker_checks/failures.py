@@ -1,0 +1,183 @@
+"""Finds the reason for a failed action in the exit reason, the agent's output and the logs. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.finding import Evidence
+from corotui.cluster.phrasing import excerpt, format_duration
+from corotui.monitor.pacemaker_checks.host import RequiredUnit
+from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
+from corotui.patterns import regex
+from corotui.stack.logs.quotes import Gravity, Quote
+from corotui.stack.logs.references import references
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
+
+_MAX_REASON = 200  # characters
+_UNINFORMATIVE = regex(
+    r"|failed|inactive|dead|done|error|.* did not complete (?:within|in) .*|.*[tT]imed out|Investigate reason for .*"
+)
+_MEANINGS = {
+    ExitCode.INVALID_PARAMETER: "a parameter is invalid on the node",
+    ExitCode.UNIMPLEMENTED: "the agent does not support the action",
+    ExitCode.NO_PERMISSION: "the agent has insufficient privileges",
+    ExitCode.NOT_INSTALLED: 'the agent returned "not installed"',
+    ExitCode.NOT_CONFIGURED: "a parameter is missing or invalid",
+    ExitCode.NOT_RUNNING: "the service was not running",
+}
+UNIT_STATES = {
+    "failed": "has failed",
+    "masked": "is masked",
+    "not-found": "is not installed",
+    "bad-setting": "has an invalid setting",
+    "error": "cannot be loaded",
+    "assert": "has an assertion that fails",
+    "condition": "has a condition that is not met",
+    "activating": "is still starting",
+    "queued": "has not appeared",
+    "inactive": "is not active",
+}
+"""The meaning of each `RequiredUnit.state` that can keep another unit from starting, the most telling first."""
+
+
+def blocking_unit(view: PacemakerView, resource: Resource, node: str) -> RequiredUnit | None:
+    """Return the unit that keeps the unit of a resource from running on a node, at the end of its dependencies."""
+    starts = [item for item in view.failures(resource) if item.node == node and item.task == "start"]
+    # Pacemaker 2.1 fails a start after 2 s if systemd has only queued it. The unit has then logged nothing.
+    is_silent = not errors_in(view.log(resource.name, node), is_unit=True)
+    is_waiting = node in resource.transitions or any(item.timed_out or is_silent for item in starts)
+    optional = set()
+    blocking = []
+    for unit in view.required_units(resource.name, node):
+        if unit.relation in ("Wants", "After") or unit.parent in optional:
+            optional.add(unit.name)
+        if _blocks(unit, is_optional=unit.name in optional, is_waiting=is_waiting):
+            blocking.append(unit)
+    # Of two units in the same state, the later one is deeper.
+    return min(reversed(blocking), key=lambda unit: list(UNIT_STATES).index(unit.state), default=None)
+
+
+def _blocks(unit: RequiredUnit, *, is_optional: bool, is_waiting: bool) -> bool:
+    """Apply the rules of systemd.unit(5). A unit with Requires starts an inactive unit, and ignores a skipped one."""
+    is_device = unit.name.endswith(".device")
+    if unit.state == "activating" or (unit.state == "queued" and is_device):
+        return is_waiting or not is_optional
+    if is_optional or unit.state == "queued":
+        return False
+    if unit.state == "inactive":
+        return unit.relation == "Requisite" or is_device
+    if unit.state == "condition":
+        return unit.relation != "Requires"
+    return unit.state in UNIT_STATES
+
+
+def unit_problem(unit: RequiredUnit) -> str:
+    """Return a clause such as "a.service depends on b.service, which has failed", with the error of that unit."""
+    clause = f"{unit.parent} depends on {unit.name}, which {UNIT_STATES[unit.state]}"
+    quotes = errors_in(unit.log, is_unit=True)
+    return f"{clause}: {excerpt(quotes[0].text.rstrip('. '), _MAX_REASON)}" if quotes else clause
+
+
+def logged_quotes(view: PacemakerView, resource: Resource, node: str) -> list[Quote]:
+    """Return the messages of a resource's program, agent or unit on a node, the most specific first."""
+    unit = blocking_unit(view, resource, node)
+    if unit is not None and (quotes := errors_in(unit.log, is_unit=True)):
+        return quotes
+    lines = view.log(resource.name, node)
+    return errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=node in resource.unfit_on)
+
+
+def errors_in(lines: Sequence[str], *, is_unit: bool, is_standby: bool = False) -> list[Quote]:
+    """Return what `resource_errors` returns. A standby has overcome the errors before it last began to replicate."""
+    if not lines:
+        return []
+    # `status` reads no log of a resource, and starts sooner without the parsers.
+    from corotui.stack.logs.failure_logs import resource_errors, since_last_replication
+
+    return resource_errors(since_last_replication(lines) if is_standby else lines, is_unit=is_unit)
+
+
+def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[str]:
+    """Return the texts of `logged_quotes`."""
+    return [quote.text for quote in logged_quotes(view, resource, node)]
+
+
+def failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
+    """Return the messages about a failure. The log of an unfit standby is from the last minutes, so it has none."""
+    return [] if failure.node in resource.unfit_on else logged_quotes(view, resource, failure.node)
+
+
+def has_error(view: PacemakerView, resource: Resource, failure: AgentAction) -> bool:
+    """True if the program has logged an error, which a retry alone does not remove."""
+    return any(quote.gravity >= Gravity.ERROR for quote in failure_quotes(view, resource, failure))
+
+
+def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction) -> str:
+    """Return the most specific known reason for a failure; empty if a timeout is all that is known."""
+    stated = stated_reason(failure)
+    if lacks_agent(resource, failure):
+        return f"the agent {resource.agent} is not installed or not executable"
+    if unit := blocking_unit(view, resource, failure.node):
+        return unit_problem(unit)
+    logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
+    parts = [stated, *(text for text in logged[:1] if not stated or stated not in text)]
+    reason = "; ".join(part.rstrip(". ") for part in parts if part)
+    if reason or failure.timed_out or view.depth is Depth.STATUS:
+        return excerpt(reason, _MAX_REASON)
+    known = {int(code): meaning for code, meaning in _MEANINGS.items()}
+    returned = f"the agent returned {failure.exit_code}"
+    has_log = view.depth is Depth.SCHEDULER
+    return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)
+
+
+def named_paths(messages: Sequence[str]) -> list[str]:
+    """Return the paths that messages complain about, those of the first message first."""
+    found = []
+    for message in messages:
+        paths = sorted(name for name in references([message]) if name.startswith("/"))
+        # A program begins its message with its own name.
+        found += [path for path in paths if not message.startswith(f"{path}:")] or paths
+    return list(dict.fromkeys(found))
+
+
+def stated_reason(failure: AgentAction) -> str:
+    """Return the exit reason of a failure, unless it only repeats that the action has failed."""
+    return "" if _UNINFORMATIVE.fullmatch(failure.reason) else failure.reason
+
+
+def lacks_agent(resource: Resource, failure: AgentAction) -> bool:
+    """True if Pacemaker could not run the agent or find the unit."""
+    name = failure.reason.removesuffix(": No such file or directory")
+    return failure.exit_code == ExitCode.NOT_INSTALLED and name == resource.agent.rpartition(":")[2]
+
+
+def failure_verb(failure: AgentAction) -> str:
+    """Return "failed", or how long the action ran before it timed out."""
+    if not failure.timed_out:
+        return "failed"
+    limit = re.search(r"within (\S+)", failure.reason)
+    if limit:
+        return f"timed out after {limit[1]}"
+    return f"timed out after {format_duration(failure.seconds)}" if failure.seconds else "timed out"
+
+
+def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> Iterator[Evidence]:
+    """Yield the log messages of the first failure, the failures, and the resource's parameters."""
+    for failure in failures[:1]:
+        quotes = [quote for quote in failure_quotes(view, resource, failure) if quote.text not in failure.reason]
+        yield from (Evidence(quote.text, failure.node, quote.source) for quote in quotes[:3])
+        # systemd starts a unit without those that it only wants, but its program may need them.
+        for unit in view.required_units(resource.name, failure.node):
+            if unit.state == "failed" and not blocking_unit(view, resource, failure.node):
+                yield Evidence(unit_problem(unit), failure.node, "systemctl show")
+    for failure in failures[:3]:
+        reason = f": {failure.reason}" if failure.reason else ""
+        if view.depth is not Depth.STATUS:
+            yield Evidence(f"{resource.name} {failure.task} returned {failure.exit_code}{reason}", failure.node, "CIB")
+        elif failure.reason != failure_reason(view, resource, failure):
+            yield Evidence(f"{failure.task} failed{reason}", failure.node, "crm_mon")
+    parameters = " ".join(f"{name}={value}" for name, value in view.config(resource).parameters.items())
+    if failures and parameters:
+        yield Evidence(f"{resource.name} is {resource.agent} with {parameters}", source="CIB")

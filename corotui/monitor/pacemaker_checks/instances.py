@@ -1,0 +1,144 @@
+"""Checks for the instances of a working service: which are missing or unfit, and why."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_list
+from corotui.monitor.health import HealthKind, pacemaker_problems
+from corotui.monitor.pacemaker_checks.codes import (
+    FAILED,
+    INSTANCE_MISSING,
+    NO_FAILOVER,
+    STANDBY_UNFIT,
+    WRITES_BLOCKED,
+)
+from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
+from corotui.monitor.pacemaker_checks.failures import logged_quotes
+from corotui.monitor.pacemaker_checks.obstacle_text import (
+    describe,
+    obstacle_evidence,
+    obstacle_remedies,
+)
+from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.stack.pacemaker.commands import hold_remedy
+from corotui.stack.pacemaker.replica import Rating, ReplicaState
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.status import Pacemaker
+
+_INSTANCES = {
+    HealthKind.STANDBY_UNFIT: (STANDBY_UNFIT, "{name} has an unfit standby on {nodes}"),
+    HealthKind.INSTANCE_MISSING: (INSTANCE_MISSING, "{name} is not running on {nodes}"),
+    HealthKind.INSTANCE_FAILED: (FAILED, "{name} has failed on {nodes}"),
+    HealthKind.NO_SUCCESSOR: (NO_FAILOVER, "No standby of {name} could take over safely"),
+}
+"""The finding code and the headline for each problem of a working service."""
+_REPAIRS = {
+    ReplicaState.BEHIND: "Check whether the instance is paused, blocked or overloaded.",
+    ReplicaState.DISCONNECTED: "Check the network, the firewall and the login between the instance and its primary.",
+    ReplicaState.DIVERGED: "Save the writes that only this instance has, then copy the primary's data to it again.",
+}
+_NODE_STATES = (ObstacleKind.OFFLINE, ObstacleKind.STANDBY, ObstacleKind.SHUTTING_DOWN, ObstacleKind.NODE_MAINTENANCE)
+"""The obstacles that have a finding about their node."""
+
+
+def instance_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield a finding for each problem of a working service that `found` does not cover."""
+    places = {finding.place for finding in found if finding.severity is not Severity.INFO}
+    instances: dict[tuple[HealthKind, str], list[str]] = {}
+    for problem in pacemaker_problems(view.state):
+        if problem.kind in _INSTANCES:
+            instances.setdefault((problem.kind, problem.subject), []).append(problem.node)
+    resources = {item.name: item for item in (*view.state.resources, *view.state.needed_resources)}
+    for (kind, name), nodes in instances.items():
+        resource = resources[name]
+        is_reported = name in places or resource.service in places
+        if kind is HealthKind.STANDBY_UNFIT:
+            broken = [node for node in nodes if resource.replicas[node].state.is_fault]
+            yield from (_replication_finding(view, resource, node) for node in broken)
+            yield from _missing_instances(view, resource, kind, [node for node in nodes if node not in broken])
+        elif not is_reported:
+            yield from _missing_instances(view, resource, kind, nodes)
+    yield from _replication_states(view.state)
+
+
+def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> Finding:
+    replica = resource.replicas[node]
+    why = "No other node could take over safely." if resource.lacks_successor else "The service has less redundancy."
+    if replica.rating is Rating.ACCEPTED and node not in resource.promoted:
+        why += " The agent has not rejected this instance, so Pacemaker may still promote it."
+    quotes = logged_quotes(view, resource, node)[:2]
+    remedy = Remedy(f"repair the replication to {node}", manual=_REPAIRS[replica.state])
+    from corotui.stack.replication.stored import databases_of  # a healthy cluster never needs it
+
+    is_postgresql = any(database.resource == resource.name for database in databases_of(view.cib))
+    if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
+        why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."
+        remedy = hold_remedy(view.state, resource, node)
+    elif replica.lacks_wal:
+        why += " It cannot catch up. Once it is stopped, the doctor prints its repair."
+        remedy = hold_remedy(view.state, resource, node)
+    return Finding(
+        Severity.WARNING,
+        STANDBY_UNFIT,
+        f"{replica.describe(f'{resource.name} on {node}')}.",
+        place=resource.name,
+        why=why,
+        evidence=tuple(Evidence(quote.text, node, quote.source) for quote in quotes),
+        remedies=(remedy,),
+    )
+
+
+def _missing_instances(
+    view: PacemakerView, resource: Resource, kind: HealthKind, nodes: Sequence[str]
+) -> Iterator[Finding]:
+    by_node = alternatives(view, resource)
+    if kind is HealthKind.NO_SUCCESSOR:
+        nodes = [node for node, found in by_node.items() if not any(item.kind in _NODE_STATES for item in found)]
+    reported = {obstacle.node for obstacle in lost_nodes(view, resource)}
+    nodes = [node for node in nodes if node not in reported]
+    if not nodes:
+        return
+    obstacles = [obstacle for node in nodes for obstacle in by_node.get(node, ())]
+    code, headline = _INSTANCES[kind]
+    what = headline.format(name=resource.name, nodes=format_list(nodes, most=4))
+    why = "The service works, but with less redundancy. `corotui reboot` and `failover-test` refuse such a cluster."
+    if kind is HealthKind.NO_SUCCESSOR and not obstacles and (standbys := resource.replicas.items()):
+        what += f", because {format_list([replica.describe(node) for node, replica in standbys], most=3)}."
+        yield Finding(Severity.WARNING, code, what, place=resource.name, why=why)
+        return
+    if obstacles:
+        what += f" because {describe(obstacles)}"
+    elif view.state.in_transition:
+        why = "Pacemaker is still running actions, so this may be temporary."
+    yield Finding(
+        Severity.WARNING,
+        code,
+        f"{what}.",
+        place=resource.name,
+        why=why,
+        evidence=obstacle_evidence(view, resource, obstacles),
+        remedies=obstacle_remedies(view, resource, obstacles),
+    )
+
+
+def _replication_states(state: Pacemaker) -> Iterator[Finding]:
+    """Yield a finding for hanging writes, for software that does not answer, and for each instance that catches up."""
+    for resource in state.service_resources:
+        name = resource.name
+        if resource.blocks_writes:
+            what = f"Writes to {name} hang, because {format_list(resource.serving)} waits for a synchronous standby."
+            manual = "Bring the standby back, or correct synchronous_standby_names."
+            remedy = Remedy("restore the synchronous replication", manual=manual)
+            yield Finding(Severity.ERROR, WRITES_BLOCKED, what, place=name, remedies=(remedy,))
+        for reason in dict.fromkeys(item.detail for item in resource.replicas.values() if item.is_unanswered):
+            what = f"The replication of {name} is unknown, because {reason}."
+            why = "The software may be hung or overloaded. A switchover needs --allow-finding data-loss."
+            yield Finding(Severity.WARNING, "replication-unknown", what, place=name, why=why)
+        for node, replica in resource.replicas.items():
+            if replica.state is ReplicaState.CATCHING_UP:
+                what = f"{name} on {node} is catching up."
+                why = "That is normal after a start. The instance can take over once it is in sync."
+                yield Finding(Severity.INFO, "replica-catching-up", what, node, place=name, why=why)

@@ -1,0 +1,1 @@
+"""Keeps the state of the services up to date, and tries them as a client would."""
