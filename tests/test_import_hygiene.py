@@ -60,9 +60,9 @@ OFFLINE_COMMANDS = {
     "why --from LOG": (
         *LOGS,
         "diagnosis.incidents",
-        "diagnosis.doctor.assessment",
-        "diagnosis.doctor.diagnosed_events",
-        "diagnosis.doctor.kept_causes",
+        "diagnosis.doctor.assess.assessment",
+        "diagnosis.doctor.assess.stored.for_incidents",
+        "diagnosis.doctor.assess.stored.selection",
         "diagnosis.doctor.parts",
         "stack.pacemaker.agents",
         "stack.pacemaker.input_changes",

@@ -28,7 +28,7 @@ from corotui.cluster.finding import (
     worst_severity,
 )
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.diagnosis.doctor.diagnose import CAUSE_COUNT
+from corotui.diagnosis.doctor.checks.table import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.health import Health, HealthState, describe_problems

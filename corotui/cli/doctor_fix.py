@@ -18,7 +18,7 @@ from corotui.cli.plan_output import print_plan
 from corotui.cli.prose import Prose
 from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, Remedy, in_brief, without_own_commands
-from corotui.diagnosis.doctor.remedies import with_related_fixes
+from corotui.diagnosis.doctor.checks.shared.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError

@@ -1,4 +1,4 @@
-"""What a finding is about, and its place in a diagnosis. `corotui/diagnosis/doctor/assessment.py` has the method."""
+"""What a finding is about, and its place in a diagnosis. The doctor's `assess/assessment.py` has the method."""
 
 from __future__ import annotations
 

@@ -13,12 +13,12 @@ from corotui.changes.fix.result import new_symptoms, still_present, unsolved
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding, PacemakerChange
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.assess.incidents import RECENT, missing_logs, unread_logs
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.gather import past_logs
 from corotui.diagnosis.doctor.examine import Examination, examine
-from corotui.diagnosis.doctor.gather import past_logs
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
-from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, unread_logs
-from corotui.diagnosis.doctor.past_events import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
+from corotui.diagnosis.doctor.saved.past_time import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.live import find_incidents
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors

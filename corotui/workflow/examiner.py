@@ -14,9 +14,9 @@ from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.assess.network_probe import with_probe
 from corotui.diagnosis.doctor.case import Case, advise, assess
-from corotui.diagnosis.doctor.causes.dead_nodes import pacemaker_names
-from corotui.diagnosis.doctor.diagnose import with_probe
+from corotui.diagnosis.doctor.checks.dead_nodes import pacemaker_names
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.kept_causes import EARLY_DIAGNOSIS, with_kept_causes
+from corotui.diagnosis.doctor.assess.stored.for_incidents import EARLY_DIAGNOSIS, with_kept_causes
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe

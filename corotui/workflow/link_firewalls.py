@@ -8,7 +8,7 @@ from dataclasses import replace
 from corotui.cluster.finding import HOST_FIREWALL, Finding
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.constants import BASE_PORT
-from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.setup.network.probe_report import ProbeReport
 from corotui.setup.network.probing.observations import ProbePath
 from corotui.setup.prerequisites import firewalls

@@ -19,7 +19,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.changes.failover_test.record import FailoverRecord
     from corotui.cluster.finding import Finding
     from corotui.cluster.model import Cluster, Install
-    from corotui.diagnosis.doctor.evidence import NodeEvidence
+    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
     from corotui.diagnosis.doctor.guidance import Diagnosis
     from corotui.diagnosis.incidents.model import IncidentReport
     from corotui.diagnosis.review.model import Review

@@ -120,8 +120,8 @@ class UnaskedDiagnosis(Operations):
 
     async def _diagnose(self) -> None:
         await asyncio.to_thread(import_module, "corotui.workflow.examiner")  # a healthy cluster never needs it
+        from corotui.diagnosis.doctor.assess.incidents import RECENT
         from corotui.diagnosis.doctor.examine import Agents
-        from corotui.diagnosis.doctor.incident_findings import RECENT
         from corotui.workflow.examiner import Examiner
 
         examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE, may_log_in=False)
@@ -161,7 +161,7 @@ class UnaskedDiagnosis(Operations):
 
 def diagnosed_event(finding: Finding, step: str) -> RingEvent:
     """Return the event for a problem. The history stores its texts, so their secrets are removed."""
-    from corotui.diagnosis.doctor.kept_causes import kept_cause  # a healthy cluster never needs it
+    from corotui.diagnosis.doctor.assess.stored.for_incidents import kept_cause  # a healthy cluster never needs it
 
     kept = kept_cause(finding, time.time())
     is_partial = finding.severity is not Severity.ERROR and bool(finding.links)

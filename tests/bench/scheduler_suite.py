@@ -21,7 +21,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from corotui.diagnosis.doctor.from_cib import diagnose_cib
+from corotui.diagnosis.doctor.saved.cib import diagnose_cib
 from corotui.errors import CorotuiError
 from corotui.ssh.shell import CommandResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib

@@ -12,7 +12,7 @@ from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.console import changes
 from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
-from corotui.diagnosis.doctor.remedies import reload_remedy
+from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
 from corotui.engine.requests import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer

@@ -18,10 +18,10 @@ from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.diagnosis.doctor.causes.health import unchecked_findings
-from corotui.diagnosis.doctor.context import build_context
+from corotui.diagnosis.doctor.checks.health import unchecked_findings
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.diagnose import diagnose
-from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.changes.unfinished import UnfinishedChange

@@ -17,8 +17,8 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Remedy, Severity
-from corotui.diagnosis.doctor.causes.daemon import SLOW_NODE
-from corotui.diagnosis.doctor.causes.instability import RECENTLY_LOST
+from corotui.diagnosis.doctor.checks.daemon import SLOW_NODE
+from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
 from corotui.monitor.expected import ExpectedRing

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from corotui.cluster.model import Cluster
-from corotui.diagnosis.doctor.causes.instability import RECENTLY_LOST
+from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
+from corotui.diagnosis.doctor.collect.gather import gather
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.gather import gather
 from corotui.directory.directory import Directory
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.practice import PracticeCluster

@@ -17,7 +17,7 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.console.editor import read_draft
-from corotui.diagnosis.doctor.incident_findings import incident_finding
+from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory
 from corotui.engine.record.generations import GenerationStore

@@ -11,8 +11,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, Severity
-from corotui.diagnosis.doctor.from_cib import diagnose_cib
-from corotui.diagnosis.doctor.pacemaker.analysis import analyze
+from corotui.diagnosis.doctor.collect.scheduler import analyze
+from corotui.diagnosis.doctor.saved.cib import diagnose_cib
 from corotui.diagnosis.review.from_file import review_file
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from corotui.cluster.finding import Evidence, Finding, Severity
-from corotui.diagnosis.doctor.kept_causes import with_kept_causes
+from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Incident
 from corotui.workflow.unasked_diagnosis import diagnosed_event

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 
 from corotui.cluster.finding import Finding
-from corotui.diagnosis.doctor.context import DiagnosisContext, build_context
-from corotui.diagnosis.doctor.gather import gather
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.collect.gather import gather
 from corotui.monitor.membership import MAJORITY_LOST
 from corotui.ssh.fanout import Shells
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of

@@ -13,8 +13,8 @@ from typing import Any
 from corotui.changes.fix.impact import scenario_of
 from corotui.cluster.finding import Finding, Remedy, Risk
 from corotui.cluster.model import Cluster, Node
+from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_QUORUM
 from corotui.diagnosis.doctor.examine import Agents, examine
-from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.scenario import Scenario

@@ -10,7 +10,7 @@ import pytest
 
 from corotui.changes.fix import impact as fix_impact
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
-from corotui.diagnosis.doctor.remedies import reload_remedy
+from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
 from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
 from corotui.diagnosis.resets.model import StackQuery
 from corotui.diagnosis.resets.sbd import Sbd

@@ -9,7 +9,7 @@ from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.cluster.finding import DECLARED_DEAD, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.life_probes import QnetdQuery, probe_missing, query_devices, query_qnetd_of
+from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missing, query_devices, query_qnetd_of
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.guard import CHECK_FAILED

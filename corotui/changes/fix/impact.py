@@ -13,7 +13,7 @@ from corotui.changes.fix.checks import OtherSources, check_remedies, nodes_of
 from corotui.classes import dataclass
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.evidence import NodeEvidence, pacemaker_name
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact

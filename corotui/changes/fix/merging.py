@@ -9,7 +9,7 @@ from corotui.changes.config.proxmox.database import backup_remedy, merge_of, ref
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.steps import may_reconnect
+from corotui.diagnosis.doctor.advise.safe_steps import may_reconnect
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.errors import HostKeyError, NodeUnreachableError

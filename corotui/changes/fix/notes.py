@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.kept_causes import kept_cause
+from corotui.diagnosis.doctor.assess.stored.for_incidents import kept_cause
 from corotui.diagnosis.incidents.fix_notes import note_text, plain_note_text
 from corotui.directory.lock import operator_name
 from corotui.ssh.fanout import Shells, on_nodes

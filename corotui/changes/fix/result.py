@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, PacemakerChange, Severity
-from corotui.diagnosis.doctor.causes.data import STOP_OUTDATED
-from corotui.diagnosis.doctor.causes.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.checks.data import STOP_OUTDATED
+from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.parts import is_same_fault
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.links import LINK_DOWN

@@ -15,9 +15,9 @@ from corotui.cluster.finding import PROBLEMS_ENDED, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.diagnosis.doctor.conclusions import conclude, logged_errors
-from corotui.diagnosis.doctor.file_results import IncidentResults, PartResults
-from corotui.diagnosis.doctor.missing_input import unread_outputs
+from corotui.diagnosis.doctor.saved.conclusions import conclude, logged_errors
+from corotui.diagnosis.doctor.saved.missing_input import unread_outputs
+from corotui.diagnosis.doctor.saved.results import IncidentResults, PartResults
 from corotui.errors import CorotuiError, FileError
 from corotui.manual import manual_hint
 from corotui.monitor.json_form import to_json_form
@@ -116,7 +116,7 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
     summary = material.summarize()
     parts = PartResults()
     if material.parts:
-        from corotui.diagnosis.doctor.part_findings import check_parts  # slow to import
+        from corotui.diagnosis.doctor.saved.text_parts import check_parts  # slow to import
 
         parts = check_parts(material.parts)
     logged = summary.messages if everything else summary.problems

@@ -16,7 +16,7 @@ from corotui.cli.incident_output import (
     select_incident,
 )
 from corotui.cli.output import Output
-from corotui.diagnosis.doctor.kept_causes import with_kept_causes
+from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
 from corotui.diagnosis.incidents.index import EventIndex

@@ -8,16 +8,15 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role
-from corotui.diagnosis.doctor.assessment import assess_findings, is_active
-from corotui.diagnosis.doctor.causes.data import leftover_moves
-from corotui.diagnosis.doctor.context import DiagnosisContext
-from corotui.diagnosis.doctor.explanations import with_changes
-from corotui.diagnosis.doctor.fencing_loops import fencing_loops
+from corotui.diagnosis.doctor.advise.client_impact import describe_impact
+from corotui.diagnosis.doctor.advise.next_step import guide
+from corotui.diagnosis.doctor.assess.assessment import assess_findings, is_active
+from corotui.diagnosis.doctor.assess.explanations import with_changes
+from corotui.diagnosis.doctor.assess.incidents import with_incidents
+from corotui.diagnosis.doctor.checks.data import leftover_moves
+from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
-from corotui.diagnosis.doctor.impact import describe_impact
-from corotui.diagnosis.doctor.incident_findings import with_incidents
-from corotui.diagnosis.doctor.next_step import guide
-from corotui.diagnosis.doctor.pacemaker.view import pacemaker_view
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.monitor.changes.unfinished import UnfinishedChange, with_unfinished_findings
 from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health

@@ -20,22 +20,23 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.assessment import assess_findings
-from corotui.diagnosis.doctor.causes.data import problems_in
-from corotui.diagnosis.doctor.causes.dead_nodes import awaited_nodes, pacemaker_names
-from corotui.diagnosis.doctor.causes.packets import size_trials
-from corotui.diagnosis.doctor.causes.qnetd import device_to_examine
-from corotui.diagnosis.doctor.causes.quorum import is_settling
-from corotui.diagnosis.doctor.context import DiagnosisContext, build_context
-from corotui.diagnosis.doctor.diagnose import diagnose, needs_second_sample
-from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.explanations import subjects
-from corotui.diagnosis.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
-from corotui.diagnosis.doctor.life_probes import QnetdQuery, probe_missing, query_qnetd_of
-from corotui.diagnosis.doctor.pacemaker.gather import with_pacemaker_evidence
-from corotui.diagnosis.doctor.remedies import is_removed
-from corotui.diagnosis.doctor.survey import survey
-from corotui.diagnosis.doctor.traffic import suspects_packet_loss
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.explanations import subjects
+from corotui.diagnosis.doctor.checks.data import problems_in
+from corotui.diagnosis.doctor.checks.dead_nodes import awaited_nodes, pacemaker_names
+from corotui.diagnosis.doctor.checks.latency import has_high_average
+from corotui.diagnosis.doctor.checks.packets import size_trials
+from corotui.diagnosis.doctor.checks.qnetd import device_to_examine
+from corotui.diagnosis.doctor.checks.quorum import is_settling
+from corotui.diagnosis.doctor.checks.shared.remedies import is_removed
+from corotui.diagnosis.doctor.checks.shared.traffic import has_recent_errors, suspects_packet_loss
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
+from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missing, query_qnetd_of
+from corotui.diagnosis.doctor.collect.pacemaker import with_pacemaker_evidence
+from corotui.diagnosis.doctor.collect.survey import survey
+from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.errors import CorotuiError
 from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes, prevailing
 from corotui.monitor.expected import names_from_conf
@@ -147,7 +148,7 @@ async def examine(
     async def conclude(nodes: tuple[NodeEvidence, ...], started: PacemakerQueries | None = None) -> Examination:
         """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
         context, findings = await evaluate(nodes)
-        is_inconclusive = needs_second_sample(context, findings)
+        is_inconclusive = _needs_second_sample(context, findings)
         device = device_to_examine(context, findings) if query_qnetd else None
         if is_inconclusive or device:
             early(Examination(_early_findings(context, findings), nodes))
@@ -190,6 +191,26 @@ async def examine(
     async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
         on_gathered()
         return await conclude(gathered, started)
+
+
+def _needs_second_sample(context: DiagnosisContext, findings: Sequence[Finding]) -> bool:
+    """True if a second sample can improve the diagnosis.
+
+    That is the case if a finding is uncertain, or if a running node has no certain error but is outside the cluster or
+    has a link down. It is also the case after recent token or link errors in a log, because packets can be lost while
+    all links are up, and if a link's average latency is high.
+    """
+    certain = {finding.node for finding in findings if finding.certain and finding.severity is Severity.ERROR}
+    if not all(finding.certain for finding in findings):
+        return True
+    for node in context.nodes:
+        if not node.is_running:
+            continue
+        has_link_down = any(not link.connected and link.peer not in certain for link in node.view.links)
+        is_unexplained = node.name not in certain and (context.is_outside_ring(node.name) or has_link_down)
+        if is_unexplained or has_recent_errors(node) or has_high_average(node):
+            return True
+    return False
 
 
 async def _with_stored_data(

@@ -13,21 +13,21 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.archived_conditions import split_ended
-from corotui.diagnosis.doctor.archives import ArchivedNode, NoCorosyncData, read_archive
 from corotui.diagnosis.doctor.case import advise, assess
-from corotui.diagnosis.doctor.conclusions import conclude, logged_errors
-from corotui.diagnosis.doctor.file_incidents import incident_results
-from corotui.diagnosis.doctor.file_order import assessed
-from corotui.diagnosis.doctor.file_results import PartResults
-from corotui.diagnosis.doctor.file_subjects import about_entry
-from corotui.diagnosis.doctor.from_cib import diagnose_cib
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
-from corotui.diagnosis.doctor.missing_input import collection_step, unread_outputs
-from corotui.diagnosis.doctor.part_findings import check_parts
-from corotui.diagnosis.doctor.past_events import diagnose_archive
 from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
-from corotui.diagnosis.doctor.status_picture import agrees
+from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
+from corotui.diagnosis.doctor.saved.archives import ArchivedNode, NoCorosyncData, read_archive
+from corotui.diagnosis.doctor.saved.cib import diagnose_cib
+from corotui.diagnosis.doctor.saved.conclusions import conclude, logged_errors
+from corotui.diagnosis.doctor.saved.ended_problems import split_ended
+from corotui.diagnosis.doctor.saved.incidents import incident_results
+from corotui.diagnosis.doctor.saved.missing_input import collection_step, unread_outputs
+from corotui.diagnosis.doctor.saved.order import assessed
+from corotui.diagnosis.doctor.saved.results import PartResults
+from corotui.diagnosis.doctor.saved.status.comparison import agrees
+from corotui.diagnosis.doctor.saved.subjects import about_entry
+from corotui.diagnosis.doctor.saved.text_parts import check_parts
 from corotui.errors import CorotuiError, FileError
 from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT
 from corotui.monitor.pacemaker_checks.nodes import remembered_node

@@ -17,7 +17,7 @@ from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.doctor.evidence import NodeEvidence
+    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 
 
 @dataclass(frozen=True, slots=True)

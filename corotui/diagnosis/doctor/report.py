@@ -21,9 +21,9 @@ from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
 from corotui.diagnosis.doctor.case import Case, assess
-from corotui.diagnosis.doctor.context import build_context
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.diagnose import diagnose
-from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LoggedChange
 from corotui.diagnosis.incidents.text import headline, summary
 from corotui.diagnosis.review.model import Review

@@ -16,6 +16,7 @@ from corotui.stack.pacemaker.values import INFINITY, parse_score
 
 COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """The prefixes of the IDs that move and ban commands give their constraints."""
+_SHARED_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "gfs2", "ocfs2", "glusterfs", "ceph", "tmpfs", "none")
 
 
 def systemd_unit(agent: str) -> str:
@@ -230,3 +231,9 @@ class AgentAction:
     def log_period(self) -> tuple[float, float]:
         """When the node may have logged why the action failed. Releases record either its start or its end."""
         return max(0.0, self.at - self.seconds - self.interval - 2), self.at + self.seconds + 2
+
+
+def exclusive_directory(config: ResourceConfig) -> str:
+    """Return the mount point of a file system that only one node may mount; otherwise ""."""
+    is_exclusive = config.program == "Filesystem" and config.parameters.get("fstype") not in _SHARED_FILE_SYSTEMS
+    return config.parameters.get("directory", "").rstrip("/") if is_exclusive else ""

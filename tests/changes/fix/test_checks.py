@@ -10,7 +10,7 @@ import pytest
 
 import corotui
 from corotui.cluster.reading import Unread
-from corotui.diagnosis.doctor.life_probes import probe_missing
+from corotui.diagnosis.doctor.collect.life_probes import probe_missing
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.liveness import LifeProbes, LifeState, PowerAnswer, Survivors, liveness_of
 from corotui.monitor.model import DeviceView, LinkView, NodeView
@@ -32,12 +32,12 @@ WITHHELD = QdeviceReport("node1", "arbiter", algorithm="ffsplit", status=Qdevice
 DISCONNECTED = replace(WITHHELD, status=QdeviceStatus(state="Connect failed"))
 VOTING = replace(WITHHELD, status=QdeviceStatus(state="Connected", casts_vote=True))
 WITH_COMMANDS = {
-    "diagnosis/doctor/causes/dead_nodes.py": "the fix itself",
+    "diagnosis/doctor/checks/dead_nodes.py": "the fix itself",
     "monitor/pacemaker_checks/nodes.py": "printed with its risks for saved files and remote nodes",
     "monitor/forced_quorum.py": "the commands of that fix, and of the advice for Proxmox VE, which has its risks",
     "engine/cycle/remote_nodes.py": "how to test the fencing of a healthy remote node",
     "console/help_topics.py": "what a failover test runs",
-    "diagnosis/doctor/causes/quorum.py": "names a cause",
+    "diagnosis/doctor/checks/quorum.py": "names a cause",
     "stack/messages/proxmox.toml": "warns of it",
     "changes/config/plan/members.py": "a comment",
 }
@@ -186,7 +186,7 @@ async def test_only_devices_that_switch_power_are_asked(monkeypatch) -> None:
         states = {"disk": PowerState.ON, "pdu1": PowerState.OFF, "pdu2": PowerState.FAILED}
         return [PowerCell("node1", "node2", device.name, device.agent, states[device.name]) for device in asked]
 
-    monkeypatch.setattr("corotui.diagnosis.doctor.life_probes.query_one_target", answer)
+    monkeypatch.setattr("corotui.diagnosis.doctor.collect.life_probes.query_one_target", answer)
     shells = Shells({"node1": FakeShell(always(cib), "node1"), "node2": SILENT})
     probes = await probe_missing({"node2": []}, shells, {}, Pacemaker(PacemakerStatus.KNOWN), 1.0)
     assert probes["node2"].power == {"pdu1": OFF, "pdu2": NONE}

@@ -10,7 +10,7 @@ import pytest
 from corotui.changes.fix.remedies import run_remedies
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Remedy, RemedyAction, Risk, RollOut
-from corotui.diagnosis.doctor.remedies import WAIT_FOR_QUORUM
+from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_QUORUM
 from corotui.directory.lock import LockHolder
 from corotui.errors import CommandError, NodeUnreachableError, WorkError
 from corotui.ssh.fanout import Shells, StopRequest

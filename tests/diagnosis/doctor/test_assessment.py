@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 import corotui
 from corotui.cluster.finding import Finding, Remedy, Severity, with_effects_folded
 from corotui.cluster.subject import Part, Role, Subject
-from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.diagnosis.doctor.advise.next_step import guide
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.collect.gather import gather, sample_again
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.gather import gather, sample_again
-from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.doctor.parts import _PARTS
 from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
 from corotui.monitor.health import cluster_health

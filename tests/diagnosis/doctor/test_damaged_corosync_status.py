@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from corotui.diagnosis.doctor.part_findings import check_parts
+from corotui.diagnosis.doctor.saved.text_parts import check_parts
 from corotui.stack.logs.parts import split_parts
 from tests.support.damaged_status import ANNOTATING, DAMAGES
 from tests.support.pasted_output import cfgtool, cfgtool_paths, quorumtool

@@ -15,10 +15,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut
-from corotui.diagnosis.doctor import gather
-from corotui.diagnosis.doctor.causes import daemon
-from corotui.diagnosis.doctor.evidence import ConfTest, NodeEvidence
-from corotui.diagnosis.doctor.gather import LOG_FUNCTIONS, SCRIPT
+from corotui.diagnosis.doctor.checks import daemon
+from corotui.diagnosis.doctor.collect import gather
+from corotui.diagnosis.doctor.collect.evidence import ConfTest, NodeEvidence
+from corotui.diagnosis.doctor.collect.gather import LOG_FUNCTIONS, SCRIPT
 from corotui.monitor.model import NodeView
 from corotui.ssh.remote_script import OutputSection, new_sentinel, sentinel_line, split_sections
 from corotui.stack.facts.daemons import Service

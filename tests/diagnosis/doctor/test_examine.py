@@ -20,8 +20,8 @@ from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.gaps import Topic
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import outgoing_json
-from corotui.diagnosis.doctor.assessment import explains
-from corotui.diagnosis.doctor.causes import general_checks
+from corotui.diagnosis.doctor.assess.assessment import explains
+from corotui.diagnosis.doctor.checks import general_checks
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.quorum import forecast_stop

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import COMPARED, Finding, PacemakerChange, Remedy, Severity
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.assess.explanations import with_changes
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.survey import with_survey
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.explanations import with_changes
-from corotui.diagnosis.doctor.survey import with_survey
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.directory.directory import Directory
 from corotui.engine.outcome import Outcome

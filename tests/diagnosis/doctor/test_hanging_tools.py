@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from corotui.diagnosis.doctor import gather, survey
-from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.pacemaker import gather as pacemaker_gather
+from corotui.diagnosis.doctor.collect import gather, survey
+from corotui.diagnosis.doctor.collect import pacemaker as pacemaker_gather
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.model import NodeView
 from corotui.ssh.remote_script import FramedScript, OutputSection, describe_limits
 from tests.support.isolation import isolated_path

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.diagnosis.doctor.traffic import describe_redundancy
+from corotui.diagnosis.doctor.checks.shared.traffic import describe_redundancy
 from tests.support.doctor_assertions import context_of, nodes_in, numbers_in
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, with_two_links
 

@@ -14,11 +14,11 @@ import pytest
 
 from corotui.cli.main import main
 from corotui.cluster.finding import Finding, Severity
-from corotui.diagnosis.doctor.assessment import assess_findings
-from corotui.diagnosis.doctor.file_incidents import incident_results
-from corotui.diagnosis.doctor.incident_findings import RECENT, missing_logs, with_incidents
-from corotui.diagnosis.doctor.past_events import diagnose_past, examined_period, incident_at
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.incidents import RECENT, missing_logs, with_incidents
 from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
+from corotui.diagnosis.doctor.saved.incidents import incident_results
+from corotui.diagnosis.doctor.saved.past_time import diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.text import headline, short_cause
 from corotui.stack.logs.error_lines import ErrorCollector

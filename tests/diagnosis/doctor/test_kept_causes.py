@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import CHANGED, Evidence, Finding, Severity
-from corotui.diagnosis.doctor.kept_causes import kept_cause, with_kept_causes
+from corotui.diagnosis.doctor.assess.stored.for_incidents import kept_cause, with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.fix_notes import note_text

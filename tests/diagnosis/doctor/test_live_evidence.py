@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.diagnosis.doctor.causes.latency import current_latency
+from corotui.diagnosis.doctor.checks.latency import current_latency
 from tests.support.doctor_assertions import nodes_in, numbers_in
 from tests.support.recorded_evidence import RecordedNode, cut_off, findings
 

@@ -6,7 +6,7 @@ import pytest
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.redaction import REDACTED
-from corotui.diagnosis.doctor.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from tests.support.pacemaker_replay import about, diagnose
 from tests.support.recorded_evidence import findings, recorded_nodes, remove_from_ring
 

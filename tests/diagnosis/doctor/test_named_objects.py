@@ -9,11 +9,11 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import CHANGED, COMPARED, Evidence, Finding, Severity, in_brief
-from corotui.diagnosis.doctor.context import build_context
-from corotui.diagnosis.doctor.evidence import NodeEvidence
-from corotui.diagnosis.doctor.listeners import LISTENERS_SECTION, TcpListener, parse_listeners
-from corotui.diagnosis.doctor.named_objects import with_named_objects
-from corotui.diagnosis.doctor.symptoms import FindingSubject
+from corotui.diagnosis.doctor.assess.named_objects import with_named_objects
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
+from corotui.diagnosis.doctor.collect.listeners import LISTENERS_SECTION, TcpListener, parse_listeners
 from corotui.monitor.model import NodeView
 from corotui.ssh.remote_script import with_functions
 from corotui.stack.logs.failure_logs import resource_errors

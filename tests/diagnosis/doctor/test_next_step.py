@@ -20,12 +20,12 @@ from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity, 
 from corotui.cluster.model import ServiceChecks
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
-from corotui.diagnosis.doctor.diagnose import group_by_cause
+from corotui.diagnosis.doctor.advise.client_impact import describe_impact
+from corotui.diagnosis.doctor.advise.next_step import guide
+from corotui.diagnosis.doctor.assess.grouping import group_by_cause
+from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.examine import Agents, examine
-from corotui.diagnosis.doctor.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.guidance import Guidance
-from corotui.diagnosis.doctor.impact import describe_impact
-from corotui.diagnosis.doctor.next_step import guide
 from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.events.kinds import EventFields, EventKind

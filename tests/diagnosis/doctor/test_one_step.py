@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.diagnosis.doctor import survey
-from corotui.diagnosis.doctor.pacemaker import gather
+from corotui.diagnosis.doctor.collect import pacemaker as gather
+from corotui.diagnosis.doctor.collect import survey
 from tests.support.cibs import edited
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import findings, recorded_nodes

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.diagnosis.doctor.causes.pacemaker_daemons import logged_reason
+from corotui.diagnosis.doctor.checks.pacemaker_daemons import logged_reason
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from tests.support.recorded_evidence import RecordedNode, findings, remove_from_ring
 from tests.support.rollout.machines import Machine

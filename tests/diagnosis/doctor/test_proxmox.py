@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Finding, RollOut, Severity
-from corotui.diagnosis.doctor.context import build_context
+from corotui.diagnosis.doctor.checks.shared.remedies import CORRECT_SHARED_CONF
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.diagnose import diagnose
-from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.remedies import CORRECT_SHARED_CONF
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.changes.outside import Baseline, Nodelist
 from corotui.monitor.proxmox.pmxcfs import CHOOSE_DATABASE

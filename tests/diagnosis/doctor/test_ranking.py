@@ -10,10 +10,11 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster, Node
-from corotui.diagnosis.doctor.causes import general_checks
-from corotui.diagnosis.doctor.context import DiagnosisContext, build_context
-from corotui.diagnosis.doctor.diagnose import diagnose, with_probe
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.assess.network_probe import with_probe
+from corotui.diagnosis.doctor.checks import general_checks
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.model import LinkView, NodeView
 from tests.support.doctor_assertions import costs_quorum, in_order, nodes_in, numbers_in

@@ -10,8 +10,8 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
+from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes
 from corotui.diagnosis.doctor.guidance import Diagnosis
-from corotui.diagnosis.doctor.recorded_causes import recorded_causes
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import RingEvent

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Risk, RollOut, Severity
-from corotui.diagnosis.doctor.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.checks.shared.remedies import with_related_fixes
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.collect.gather import gather
 from corotui.diagnosis.doctor.examine import diagnose_against
-from corotui.diagnosis.doctor.gather import gather
-from corotui.diagnosis.doctor.remedies import with_related_fixes
 from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.changes.outside import Baseline, Nodelist
 from corotui.ssh.fanout import Shells

@@ -18,12 +18,13 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import REDACTED
-from corotui.diagnosis.doctor import archives as archive_reader
-from corotui.diagnosis.doctor import past_events
-from corotui.diagnosis.doctor.archives import ArchivedNode
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.past_events import diagnose_archive, diagnose_past
 from corotui.diagnosis.doctor.report import Bundle, PastChange, read_document, render_page, write_document
+from corotui.diagnosis.doctor.saved import archives as archive_reader
+from corotui.diagnosis.doctor.saved import past_time as past_events
+from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
+from corotui.diagnosis.doctor.saved.archives import ArchivedNode
+from corotui.diagnosis.doctor.saved.past_time import diagnose_past
 from corotui.errors import FileError, NodeUnreachableError
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.legacy import legacy_event

@@ -13,14 +13,14 @@ import pytest
 
 from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, Severity
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.diagnosis.doctor import gather
-from corotui.diagnosis.doctor.assessment import assess_findings
-from corotui.diagnosis.doctor.causes.quorum import quorum_lost
-from corotui.diagnosis.doctor.context import build_context
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.checks.quorum import quorum_lost
+from corotui.diagnosis.doctor.collect import gather
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.gather import is_forming
 from corotui.diagnosis.doctor.diagnose import diagnose
-from corotui.diagnosis.doctor.evidence import NodeEvidence
 from corotui.diagnosis.doctor.examine import Examination, examine
-from corotui.diagnosis.doctor.gather import is_forming
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.model import NodeView

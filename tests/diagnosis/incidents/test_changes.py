@@ -7,7 +7,7 @@ from datetime import UTC
 
 import pytest
 
-from corotui.diagnosis.doctor.incident_findings import with_incidents
+from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.change_records import file_events, login_events, package_events
 from corotui.diagnosis.incidents.json_form import report_document

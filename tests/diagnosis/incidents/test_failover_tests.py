@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.diagnosis.doctor.incident_findings import with_incidents
+from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.model import Confidence, IncidentKind, TriggerKind

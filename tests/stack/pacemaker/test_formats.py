@@ -7,7 +7,7 @@ import json
 import pytest
 
 from corotui.cli.exporter.series import ring_metrics
-from corotui.diagnosis.doctor.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.report import Bundle, read_document, write_document
 from corotui.monitor.model import NodeView, Ring
 from corotui.ssh.remote_script import FramedScript

@@ -15,7 +15,7 @@ from typing import Any
 from unittest.mock import patch
 
 from corotui.cli.main import main
-from corotui.diagnosis.doctor.pacemaker import gather
+from corotui.diagnosis.doctor.collect import pacemaker as gather
 from corotui.ssh.remote_script import FramedScript, OutputSection
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker import scheduler

@@ -27,8 +27,9 @@ from corotui.cli import main as cli
 from corotui.cli.gate import Change, Gate
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding
-from corotui.diagnosis.doctor import assessment, case
-from corotui.diagnosis.doctor.incident_findings import incident_finding
+from corotui.diagnosis.doctor import case
+from corotui.diagnosis.doctor.assess import assessment
+from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.incidents.model import Incident
 from corotui.engine.approve.approval import Approved, ChangePlan, gate_json
 from corotui.engine.approve.recovery_plan import RecoveryPlan

@@ -1,0 +1,1 @@
+"""Stage 4: withholds unsafe fixes, and chooses the next step. Pure."""

@@ -1,0 +1,273 @@
+"""Chooses the doctor's next step: first the service, then the redundancy, then the leftovers. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum, auto
+from functools import partial
+
+from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
+    SEPARATE_RINGS,
+    SETTLING,
+    SPLIT_BRAIN,
+    Finding,
+    PacemakerChange,
+    Risk,
+    Severity,
+)
+from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
+from corotui.diagnosis.doctor.checks import data
+from corotui.diagnosis.doctor.checks.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL, objections_to_declaring
+from corotui.diagnosis.doctor.checks.fencing_loops import FENCING_LOOP
+from corotui.diagnosis.doctor.checks.shutdown import SHUTDOWN_BLOCKED
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
+from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.forced_quorum import QUORUM_FORCED
+from corotui.monitor.health import Health, HealthState
+from corotui.monitor.links import is_losing_a_member
+from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
+from corotui.monitor.pacemaker_checks.codes import (
+    DEVICE_DOWN,
+    HELD,
+    NOT_JOINED,
+    PACEMAKER_UNKNOWN,
+    RUNS_TWICE,
+    STOPPED,
+    SUSPENDED,
+    UNCLEAN,
+    WRITES_BLOCKED,
+)
+from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.proxmox.pmxcfs import DIVERGED
+from corotui.stack.pacemaker.partitions import describe_splits
+from corotui.stack.pacemaker.replica import ReplicaState
+from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.replication.repair import DataDamage
+
+_SLOW_ACTION = "resource-action-slow"
+_FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents of databases advise
+
+
+class _Urgency(IntEnum):
+    HARM = auto()
+    """Further damage is being done."""
+    SPACE = auto()
+    """No other repair works on a full disk."""
+    RECOVERY = auto()
+    """The nodes should start together, so all of them are prepared first."""
+    DEAD_NODE = auto()
+    SPLIT = auto()
+    """The missing nodes may be running. Other errors, such as a failed fencing, are then only its effects."""
+    ERROR = auto()
+    UNEXPLAINED_OUTAGE = auto()
+    """Any other error may be its cause."""
+    SPARE_VOTE = auto()
+    """The quorum device has failed, but the nodes have quorum without it."""
+    MISSING_NODES = auto()
+    """The cluster waits for nodes that only physical work can bring back."""
+    PROTECTION = auto()
+    """A node must be prepared before it comes back."""
+    WRITES = auto()
+    COPY = auto()
+    POWER = auto()
+    WARNING = auto()
+    FENCE_DEVICE = auto()
+    LEFTOVER = auto()
+    QUORUM_DEVICE = auto()
+    """While quorum is forced. corosync-qdevice exits if it reaches qnetd while a node has extra votes."""
+
+
+_IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
+"""The steps that are right whatever Pacemaker is doing."""
+_URGENCIES = {
+    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE, DIVERGED), _Urgency.HARM),
+    **dict.fromkeys((CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
+    data.DISK_FULL: _Urgency.SPACE,
+    **dict.fromkeys(
+        (DataDamage.CRASHED, DataDamage.LOCKED, DataDamage.OUTDATED, data.STOP_OUTDATED), _Urgency.RECOVERY
+    ),
+    **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
+    **dict.fromkeys((QUORUM_FORCED, SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
+    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),
+    # These bring a standby back within seconds, which is better than to give up the synchronous replication.
+    **dict.fromkeys((STOPPED, HELD), _Urgency.ERROR),
+    WRITES_BLOCKED: _Urgency.WRITES,
+    data.RETURN_UNSAFE: _Urgency.PROTECTION,
+    NODE_UNREACHABLE: _Urgency.POWER,
+    # The BMC of a dead machine returns with it.
+    **dict.fromkeys((DEVICE_DOWN, DEVICE_PAUSED), _Urgency.FENCE_DEVICE),
+}
+
+
+def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:
+    """Return the outage and the next step."""
+    state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
+    view = pacemaker_view(context)
+    outage = " ".join((*_splits(state, findings), *_lacks(context, state), *_blockers(context, state, view)))
+    is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
+    candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
+    if any(finding.role is Role.PROBLEM for finding in findings):
+        candidates = [finding for finding in candidates if finding.role is not Role.RISK]
+    is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
+    may_be_split = bool(objections_to_declaring(context))
+    urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
+    candidates.sort(key=lambda finding: finding.code == UNCLEAN)  # without quorum, Pacemaker fences no node anyway
+    chosen = min(candidates, key=urgency, default=None)
+    if chosen is not None and chosen.code == CHANGE_INTERRUPTED:  # the recovery would fail at that start again
+        obstacles = [
+            finding for finding in candidates if prevents_start(finding) and not finding.remedies[0].starts_daemon
+        ]
+        chosen = next(iter(obstacles), chosen)
+    # A start can promote a node. A held node may have the newest data, so it must be eligible by then. The hold
+    # may also be the reason why its resource is stopped.
+    if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):
+        chosen = next((finding for finding in candidates if finding.code == HELD), chosen)
+    # Only Pacemaker's state shows whether a lost node was a primary, which must be prepared before it boots.
+    if chosen is not None and chosen.code == NODE_UNREACHABLE and chosen.remedies[0].risk is Risk.NODE:
+        unread = [finding for finding in findings if finding.code == PACEMAKER_UNKNOWN and finding.remedies]
+        chosen = next(iter(unread), chosen)
+    awaited = _progress(context, findings, state, view)
+    if not awaited:
+        return Guidance(outage, chosen)
+    # Pacemaker fences a node that has not joined when the election ends, so a start cannot wait for that.
+    is_electing = state is not None and state.standing is PacemakerStatus.STARTING
+    for finding in sorted(candidates, key=urgency):
+        if urgency(finding) in _IMMEDIATE or (is_electing and finding.remedies[0].starts_daemon):
+            return Guidance(outage, finding)
+    return Guidance(outage, awaited=awaited)
+
+
+def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
+    if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.is_past or not finding.remedies:
+        return False
+    first = finding.remedies[0]
+    if first.is_automatic or first.manual_commands:
+        return True
+    # General advice for a cluster that works is not a step, because nothing would show that it was followed.
+    return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
+
+
+def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_split: bool) -> _Urgency:
+    is_device_fault = finding.code.startswith(("qdevice-", "qnetd-"))
+    if is_device_fault and is_forced:
+        return _Urgency.QUORUM_DEVICE
+    if is_device_fault and is_quorate and finding.severity is Severity.ERROR:
+        return _Urgency.SPARE_VOTE
+    changes = [remedy.pacemaker_change for remedy in finding.remedies]
+    if PacemakerChange.CONFIRM_DEAD in changes:
+        return _Urgency.DEAD_NODE
+    if may_be_split and _URGENCIES.get(finding.code) is _Urgency.MISSING_NODES:
+        return _Urgency.SPLIT
+    if finding.code in _URGENCIES:
+        return _URGENCIES[finding.code]
+    if finding.severity is Severity.ERROR and finding.code.startswith("resource-") and not finding.certain:
+        return _Urgency.UNEXPLAINED_OUTAGE
+    if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
+        return _Urgency.ERROR
+    return _Urgency.WARNING
+
+
+def _splits(state: Pacemaker | None, findings: Sequence[Finding]) -> Iterator[str]:
+    """Yield the services that other partitions run, unless the first finding is about just that."""
+    if state is None or any(finding.code == RUNS_TWICE for finding in findings[:1]):
+        return
+    yield from describe_splits(state)
+    for service in state.services:
+        if service.main.elsewhere and not service.main.is_split:
+            yield f"{service.name} runs on {format_list(service.main.elsewhere, most=2)}, in another partition."
+
+
+def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
+    """Yield what clients lack. Without quorum, unreachable nodes may be providing the services."""
+    if state is None or state.standing is not PacemakerStatus.KNOWN:
+        return
+    where = " on the reachable nodes" if context.ring.unheard else ""
+    online = state.online_names
+    down = []
+    for service in state.services:
+        lost = [node for node in service.main.serving or service.main.nodes if node not in online]
+        is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
+        if service.main.elsewhere:
+            continue
+        if service.misplaced:
+            yield f"The address of {service.name} does not lead to its primary."
+        elif service.state is ServiceState.DOWN and service.has_only_standbys:
+            yield f"{service.name} has no primary{where}."
+        elif service.state is ServiceState.DOWN or is_held_off:
+            down.append(service.name)
+        elif lost and online.isdisjoint(service.main.serving):
+            yield f"{service.name} was running on {format_list(lost, most=2)}, which is lost."
+        elif service.main.blocks_writes:
+            yield f"Writes to {service.name} hang."
+    if down:
+        yield f"{format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down{where}."
+
+
+def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: PacemakerView | None) -> Iterator[str]:
+    """Yield what Pacemaker is waiting for."""
+    reachable = [node for node in context.nodes if node.reachable]
+    if context.stored and not any(node.facts.pacemaker_running for node in reachable):
+        yield "Pacemaker is not running on any reachable node, so no service is started."
+    if state is None or state.standing is not PacemakerStatus.KNOWN:
+        return
+    unclean = [node.name for node in state.nodes if node.unclean]
+    pending = view.cib.pending if view else ()
+    if not state.may_run_resources:
+        yield "Pacemaker is waiting for quorum."
+    elif unclean and state.fences:
+        yield f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
+    elif pending and state.problems:
+        yield f"Pacemaker is waiting for the {pending[0].task} of {pending[0].resource} on {pending[0].node}."
+
+
+def _progress(
+    context: DiagnosisContext, findings: Sequence[Finding], state: Pacemaker | None, view: PacemakerView | None
+) -> str:
+    """Return what the cluster is doing by itself. Advice for the state in between would be outdated when it is read."""
+    codes = {finding.code for finding in findings}
+    if SETTLING in codes or is_losing_a_member(context.ring):
+        return "the new membership"
+    if changing := [node.name for node in context.nodes if node.is_changing and not node.awaited_units]:
+        return f"the start or stop of corosync on {format_list(changing, most=4)}"
+    if state is None or codes.intersection((NOT_JOINED, SHUTDOWN_BLOCKED)):
+        return ""
+    # A fence device that does not answer delays all other actions, but only until its start times out.
+    devices = [device.name for device in state.fence_devices]
+    pending = view.cib.pending if view else ()
+    if _SLOW_ACTION in codes and not (pending and all(action.resource in devices for action in pending)):
+        return ""
+    if state.standing is PacemakerStatus.STARTING:
+        return "Pacemaker's election of a DC"
+    if view is None or not state.quorate:
+        return ""
+    if unclean := [node.name for node in state.nodes if node.unclean]:
+        can_succeed = all(view.will_fence(name) and not fencing_obstacle(view, name) for name in unclean)
+        return f"the fencing of {format_list(unclean, most=4)}" if can_succeed else ""
+    has_planned = any(not action.is_blocked for action in view.scheduler.actions)
+    if state.in_transition or (has_planned and not state.maintenance):
+        return "Pacemaker's actions"
+    if any(service.misplaced for service in state.services):
+        return ""  # a standby that catches up does not end this outage
+    for resource in state.service_resources:
+        if _awaits_first_scores(resource, view):
+            return f"the agent of {resource.name} to choose a primary"
+        for node, replica in resource.replicas.items():
+            if replica.state is ReplicaState.CATCHING_UP and not resource.blocks_writes:
+                return f"{resource.name} to catch up on {node}"
+    return ""
+
+
+def _awaits_first_scores(resource: Resource, view: PacemakerView) -> bool:
+    """True if the instances have just started. Many agents set the first promotion score in a later monitor."""
+    if not resource.lacks_promotion or view.failures(resource):
+        return False
+    started = [resource.changes.get(node, 0.0) for node in resource.nodes]
+    has_score = any(view.cib.promotion_score(resource.name, node) is not None for node in resource.nodes)
+    return not has_score and view.state.taken_at - min(started, default=0.0) < _FIRST_MONITORS

@@ -1,0 +1,270 @@
+"""Findings about past incidents, and the explanation that an incident gives for a current finding. No I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
+from corotui.cluster.subject import Part
+from corotui.diagnosis.doctor.assess.assessment import explains
+from corotui.diagnosis.doctor.assess.stored.for_incidents import failed_subjects
+from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
+from corotui.diagnosis.doctor.checks.quorum import RESTARTS
+from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
+from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.incidents.change_text import error_text
+from corotui.diagnosis.incidents.downtime_text import downtime_text
+from corotui.diagnosis.incidents.model import (
+    Confidence,
+    DowntimeEnding,
+    FenceOutcome,
+    Incident,
+    IncidentKind,
+    IncidentReport,
+    TriggerKind,
+)
+from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
+from corotui.monitor.stability.flapping import MANY_FAILURES
+from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
+from corotui.stack.logs.kinds import LogKind
+
+INCIDENT: Final = "incident"
+"""Finding code for an incident in the logs."""
+LOGS_MISSING: Final = "logs-missing"
+"""Finding code for logs that were needed but are not available."""
+RECENT: Final = 24 * 3600
+"""The age in seconds up to which the doctor mentions an incident."""
+_MAX_LISTED = 5
+_SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
+_COMING_AND_GOING = (
+    *(Part.LINK_STABILITY, Part.DELIVERY, Part.QUEUE, Part.LATENCY, Part.PACKET_SIZE),
+    *(Part.SCHEDULING, Part.CPU_QUOTA, Part.LOAD, Part.RESTARTS),
+)
+"""The parts whose faults can cut a node off for a while, and then let it return."""
+_STOPS = (
+    IncidentKind.PLANNED_STOP,
+    IncidentKind.PLANNED_REBOOT,
+    IncidentKind.DAEMON_STOPPED,
+    IncidentKind.ORDERLY_REBOOT,
+)
+_RESETS = (
+    IncidentKind.FENCED,
+    IncidentKind.FENCING_FAILED,
+    IncidentKind.WATCHDOG_RESET,
+    IncidentKind.UNEXPECTED_REBOOT,
+)
+
+
+def incident_finding(incident: Incident, command: str = "") -> Finding:
+    """Return the finding for an incident. It is never an error, because the incident may be over.
+
+    `command` is the command that explains the incident, by default for the cluster directory.
+    """
+    kept = incident.diagnosis
+    is_certain = kept.is_certain if kept and kept.is_trigger else incident.trigger.confidence is Confidence.CERTAIN
+    command = f"{command or 'corotui why'} --at '{format_datetime(incident.start)}'"
+    facts = [
+        *map(error_text, incident.errors[:1]),
+        *map(fencing_text, incident.fencings),
+        *map(downtime_text, incident.downtimes),
+    ]
+    return Finding(
+        Severity.WARNING if _is_failure(incident) else Severity.INFO,
+        INCIDENT,
+        f"{headline(incident)} at {format_datetime(incident.result_at)} ({short_cause(incident)}).",
+        node=incident.nodes[0] if len(incident.nodes) == 1 else None,
+        why=cause_text(incident),
+        evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
+        remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
+        certain=is_certain,
+    )
+
+
+def _is_failure(incident: Incident) -> bool:
+    """An administrator who moves or disables a resource without sudo leaves only the scheduler's decision."""
+    if incident.is_completed_test:
+        return False
+    if incident.trigger.kind is TriggerKind.VOTES_CHANGED and not incident.fencings:
+        return any(downtime.resource for downtime in incident.downtimes)  # a second node costs the first its quorum
+    return not incident.is_orderly and incident.kind not in (
+        IncidentKind.SERVICE_INTERRUPTED,
+        IncidentKind.DAEMON_STOPPED,
+    )
+
+
+def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
+    """Return the findings, explained by the incidents, with those with which a current problem began, and one more."""
+    fenced = _repeatedly_fenced_for_resources(incidents, now)
+    findings = [item for item in findings if item.code not in (RECENTLY_LOST, RESTARTS) or item.node not in fenced]
+    findings = list(_without_tested_losses(findings, incidents, now))
+    recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
+    recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
+    onsets = [incident for incident in recent if _is_onset(incident, incidents, findings)]
+    findings += map(_onset_finding, onsets)
+    recent = [incident for incident in recent if incident not in onsets]
+    if not recent:
+        return tuple(_explained(finding, incidents) for finding in findings)
+    main = _main_incident(recent)
+    explained = []
+    for finding in findings:
+        if finding.code != RECENTLY_LOST or _last_loss(finding, incidents) is not main:
+            explained.append(_explained(finding, incidents))
+        elif finding.severity is not Severity.INFO:  # repeated losses are a problem of their own
+            explained.append(finding)
+    return (_recent_finding(recent), *explained)
+
+
+def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Sequence[Finding]) -> bool:
+    """True if nothing has happened to the incident's nodes since, and a current finding explains it."""
+    if any(_latest(incidents, node) is not incident for node in incident.nodes) or not failed_subjects(incident):
+        return False
+    if incident.kind in _RESETS and incident.has_rejoined:
+        return False
+    onset = _onset_finding(incident)
+    return any(_can_have_begun(finding, incident) and explains(finding, onset) for finding in findings)
+
+
+def _can_have_begun(finding: Finding, incident: Incident) -> bool:
+    """False if the incident is over, and had another cause or is too grave for a fault that the cluster lives with."""
+    if not incident.has_rejoined:
+        return True
+    if incident.diagnosis is not None:
+        return incident.diagnosis.code == finding.code
+    return finding.severity is Severity.ERROR or part_of(finding.code) in _COMING_AND_GOING
+
+
+def _onset_finding(incident: Incident) -> Finding:
+    # The problem that explains the incident outranks the cause that the logs suggest.
+    what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
+    return replace(incident_finding(incident), what=what, why="", about=failed_subjects(incident))
+
+
+def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:
+    """Return the nodes that have left because of a failed resource. The log of corosync does not show that reason."""
+    targets = Counter(
+        fencing.target
+        for incident in incidents
+        if incident.trigger.kind in (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED)
+        for fencing in incident.fencings
+        if fencing.outcome is FenceOutcome.SUCCEEDED and fencing.at >= now - LOSS_PERIOD
+    )
+    return {node for node, count in targets.items() if count > 1}
+
+
+def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
+    """Yield the findings. A node's recent losses become a note about the test if completed tests caused all of them."""
+    for finding in findings:
+        losses = [item for item in incidents if finding.node in item.nodes and item.end >= now - LOSS_PERIOD]
+        failures = [item for item in losses if _is_failure(item)]
+        tests = [item for item in losses if item.is_completed_test and item.fencings]
+        if finding.code != RECENTLY_LOST or not tests:
+            yield finding
+        elif not failures:
+            yield incident_finding(tests[-1])
+        else:
+            yield finding if len(failures) >= MANY_FAILURES else replace(finding, severity=Severity.INFO)
+
+
+def _is_reported(incident: Incident, finding: Finding) -> bool:
+    """True if a current finding reports the failure of a resource, daemon or fencing that the incident consists of."""
+    if incident.kind is IncidentKind.RESOURCE_FAILED:
+        return finding.place == incident.trigger.subject and _is_current_problem(finding)
+    if incident.kind is IncidentKind.FENCING_FAILED:
+        return finding.code == "node-unclean" and finding.node in incident.nodes
+    is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR
+    return is_daemon and not affected_nodes(finding).isdisjoint(incident.nodes) and finding.code in DAEMON_CODES
+
+
+def _is_current_problem(finding: Finding) -> bool:
+    return finding.severity in (Severity.ERROR, Severity.WARNING) and finding.code != RECENTLY_LOST
+
+
+def _main_incident(recent: Sequence[Incident]) -> Incident:
+    """Return the latest incident. A later minor incident does not hide a fencing."""
+    return next((incident for incident in reversed(recent) if incident.kind in _RESETS), recent[-1])
+
+
+def _recent_finding(recent: Sequence[Incident]) -> Finding:
+    """Return the finding for the main incident, which also lists the others."""
+    main = _main_incident(recent)
+    others = [incident for incident in reversed(recent) if incident is not main]
+    lines = [
+        f"also at {format_clock(other.result_at)}: {headline(other)} ({short_cause(other)})"
+        for other in others[:_MAX_LISTED]
+    ]
+    if others[_MAX_LISTED:]:
+        lines.append(f"{format_count(len(others) - _MAX_LISTED, 'more incident')} in the last 24 hours")
+    # After a fix, the logs are older than the other findings, which show what still lasts.
+    ended = tuple(downtime for downtime in main.downtimes if downtime.ending is not DowntimeEnding.ONGOING)
+    finding = incident_finding(replace(main, downtimes=ended))
+    return replace(finding, evidence=(*finding.evidence, *(Evidence(line, source="logs") for line in lines)))
+
+
+def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
+    if finding.code == RECENTLY_LOST and finding.node:
+        loss = _last_loss(finding, incidents)
+        return replace(finding, why=cause_text(loss)) if loss else finding
+    if finding.code != "daemon-stopped":
+        return finding
+    nodes = [finding.node] if finding.node else [remedy.node for remedy in finding.remedies if remedy.node]
+    latest = {node: found for node in nodes if (found := _latest(incidents, node))}
+    reasons = dict.fromkeys(text for node, incident in latest.items() for text in _why_stopped(node, incident))
+    return replace(finding, why=" ".join(filter(None, (*reasons, finding.why))))
+
+
+def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | None:
+    losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_test]
+    # A survivor that lost its quorum is among the nodes of an incident too.
+    own = [incident for incident in losses if not incident.trigger.node or incident.trigger.node == finding.node]
+    if finding.at is not None:
+        own = [incident for incident in own if incident.start - _SAME_LOSS <= finding.at <= incident.end + _SAME_LOSS]
+    return _latest(own, finding.node or "")
+
+
+def _has_lost_token(incident: Incident) -> bool:
+    return any(entry.event.kind is LogKind.TOKEN_LOST for entry in incident.timeline)
+
+
+def _latest(incidents: Sequence[Incident], node: str) -> Incident | None:
+    for incident in reversed(incidents):
+        if node in incident.nodes or any(fencing.target == node for fencing in incident.fencings):
+            return incident
+    return None
+
+
+def _why_stopped(node: str, incident: Incident) -> Iterator[str]:
+    """Yield the sentences about the fencing, reboot or planned stop after which corosync is not running."""
+    began = format_datetime(incident.start)
+    fencings = [item for item in incident.fencings if item.target == node and item.outcome is FenceOutcome.SUCCEEDED]
+    if fencings:
+        yield f"{node} was fenced at {format_datetime(fencings[-1].at)} ({short_cause(incident)})."
+        if any(event.kind is LogKind.FENCED_WHILE_RUNNING for event in fencings[-1].evidence):
+            yield f"Pacemaker stopped corosync on {node} when it was notified of its own fencing."
+    elif incident.kind is IncidentKind.UNEXPECTED_REBOOT:
+        yield f"{headline(incident)} at {began}."
+    elif incident.trigger.action in ("stop", "poweroff", "reboot") and incident.kind in _STOPS:
+        yield f"{trigger_text(incident.trigger)} That was at {began}."
+        if not incident.trigger.user and incident.trigger.kind is TriggerKind.ADMINISTRATOR:
+            yield "The logs do not show who requested it."
+
+
+def missing_logs(report: IncidentReport, at: float | None = None) -> list[Finding]:
+    """Return a finding if some nodes have no log, or no log that reaches back to the time `at`."""
+    nodes = [
+        logs.node
+        for logs in report.nodes
+        if not any(at is None or source.first is None or source.first <= at for source in logs.sources)
+    ]
+    if not nodes:
+        return []
+    period = "" if at is None else f" for {format_datetime(at)}"
+    return [unread_logs(f"There is no log of {format_list(nodes, most=8)}{period}.")]
+
+
+def unread_logs(what: str) -> Finding:
+    """Return the finding for logs that could not be read."""
+    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.")

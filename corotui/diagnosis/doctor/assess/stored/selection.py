@@ -1,0 +1,53 @@
+"""Selects the recorded diagnoses that a later one has not corrected. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from operator import attrgetter
+from typing import TYPE_CHECKING
+
+from corotui.cluster.finding import Finding
+from corotui.cluster.subject import Part
+from corotui.diagnosis.doctor.assess.assessment import explains
+from corotui.diagnosis.doctor.parts import part_of, recorded_finding
+from corotui.monitor.events.kinds import EventKind
+
+if TYPE_CHECKING:
+    from corotui.monitor.model import RingEvent
+
+_SAME_FAULT = 20.0  # seconds; the monitor repeats its first diagnosis of a fault after 15 s
+_MAX_COMPARED = 20  # later events
+
+
+def final_diagnoses(events: Iterable[RingEvent]) -> list[RingEvent]:
+    """Return the diagnoses, oldest first, without those whose own cause was found moments later.
+
+    Counters that span the beginning of a fault show a lost address or a new rule as mere packet loss.
+    """
+    diagnoses = sorted((event for event in events if event.kind is EventKind.DIAGNOSED), key=attrgetter("at"))
+    final = []
+    for position, event in enumerate(diagnoses, 1):
+        if not _is_corrected(event, diagnoses[position : position + _MAX_COMPARED]):
+            final.append(event)
+    return final
+
+
+def diagnosed_nodes(event: RingEvent) -> tuple[str, ...]:
+    return event.fields.nodes or ((event.node,) if event.node else ())
+
+
+def _is_corrected(event: RingEvent, later: Iterable[RingEvent]) -> bool:
+    for other in later:
+        if other.at - event.at > _SAME_FAULT:
+            break
+        part = part_of(other.fields.code or "")
+        if part is Part.NODE:
+            continue  # it explains everything on its node, but a slow boot can also follow the fencing for the fault
+        if part is not part_of(event.fields.code or "") and explains(_as_finding(other), _as_finding(event)):
+            return True
+    return False
+
+
+def _as_finding(event: RingEvent) -> Finding:
+    links = () if event.fields.link is None else (event.fields.link,)
+    return recorded_finding(event.fields.code or "", diagnosed_nodes(event), links)

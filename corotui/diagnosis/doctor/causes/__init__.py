@@ -1,1 +1,0 @@
-"""Checks for known causes of faults, one module per area. `doctor/diagnose.py` defines their order."""

@@ -1,0 +1,1 @@
+"""Stage 2: the checks for known faults, one module per area. `table.py` has their order. Pure."""

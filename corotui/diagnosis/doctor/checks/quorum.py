@@ -1,0 +1,379 @@
+"""Checks for the cluster as a whole: split brain, loss of quorum and membership changes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import takewhile
+
+from corotui.cluster.finding import (
+    OUTPUT_TOO_LARGE,
+    OUTPUT_UNUSABLE,
+    PEERS_NOT_CHECKED,
+    SEPARATE_RINGS,
+    SETTLING,
+    SPLIT_BRAIN,
+    TOOL_HUNG,
+    TRANSIENT_CODES,
+    UNEXPLAINED,
+    VIEWS_DISAGREE,
+    Evidence,
+    Finding,
+    Remedy,
+    Severity,
+)
+from corotui.cluster.gaps import Topic
+from corotui.cluster.limits import joined
+from corotui.cluster.phrasing import format_clock, format_count
+from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.checks.daemon import unit_changes
+from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
+from corotui.diagnosis.doctor.checks.instability import departure_times
+from corotui.diagnosis.doctor.checks.qnetd import with_host_state
+from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
+from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.monitor.forced_quorum import QUORUM_FORCED
+from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
+from corotui.monitor.pacemaker_checks.nodes import partition_stop
+from corotui.monitor.proxmox import pmxcfs
+from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
+from corotui.monitor.stability.flapping import MANY_FAILURES
+from corotui.stack.logs.conditions import without_ended
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.recognize import lines_of_kind
+from corotui.stack.messages import last_line, matches_entry
+
+_RESTART_WINDOW = 60.0  # seconds
+RESTARTS = "restarts"
+_MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
+_TOOL = "corosync-quorumtool -s"
+_WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
+"""Explains wait_for_all to the user.
+
+Observed on corosync 3.1.9: runtime.votequorum.wait_for_all_status returns to 1 after a loss of quorum.
+"""
+
+
+def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
+    """`split-brain`, `separate-rings`: the merged views of the nodes show more than one quorate partition."""
+    configured = not all(own.is_package_sample for own in context.summaries.values())
+    for finding in context.ring.findings:
+        if finding.code == SEPARATE_RINGS and configured:
+            yield finding
+        if finding.code == SPLIT_BRAIN:
+            yield replace(finding, remedies=(partition_stop([view for view in context.ring.nodes if view.quorate]),))
+
+
+def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
+    """`not-expected`, `votes-differ`: the cluster has members or votes that the cluster directory does not define.
+
+    While links are down, the membership is changing and the vote counts may be stale. `votes-differ` then has no fix,
+    and is omitted if another error explains the state.
+    """
+    settled = all(link.connected for node in context.nodes for link in node.view.links)
+    for finding in context.ring.findings:
+        if finding.code == SURPLUS_MEMBER:
+            manual = (
+                f"If {finding.node} was removed from the cluster, stop and disable corosync on it. "
+                "If it belongs in the cluster, add it to cluster.toml and to the nodelist."
+            )
+            remedy = Remedy(f"remove {finding.node} from the cluster, or add it to cluster.toml", manual=manual)
+            yield replace(finding, remedies=(remedy,))
+        elif finding.code == VOTES_DIFFER and settled:
+            yield replace(finding, remedies=_reload_votes(context))
+        elif finding.code == VOTES_DIFFER and not context.has_error:
+            yield replace(finding, severity=Severity.WARNING, certain=False, about=(Subject(Part.AGREEMENT),))
+
+
+def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
+    """`quorum-forced`: the votes were changed by hand, and nodes are still missing."""
+    yield from (finding for finding in context.ring.findings if finding.code == QUORUM_FORCED)
+
+
+def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
+    """Return a remedy that reloads corosync.conf, which undoes vote changes made with corosync-quorumtool."""
+    member = next((node.name for node in context.nodes if node.is_running), None)
+    if member is None or not context.can_reload():
+        return ()
+    return (reload_remedy("reload the votes from corosync.conf", member),)
+
+
+def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
+    """`qnetd-unreachable`, `qdevice-…`: the quorum device is not voting, or is about to lose its vote."""
+    reports = [node.qdevice for node in context.nodes if node.qdevice is not None]
+    findings = find_qdevice_faults(reports, context.reference_summary.cluster_name or "", context.ring.members)
+    if not any(finding.severity is Severity.ERROR for finding in findings):
+        # The explanation of `corotui status` refers the user to the doctor.
+        why = "The cluster tolerates fewer failures than intended. Run `journalctl -u corosync-qdevice` on the nodes."
+        for item in context.ring.findings:
+            if item.code == DEVICE_NOT_VOTING:
+                findings += (item if item.node in context.ring.unchecked else replace(item, why=why),)
+    yield from with_host_state(context, findings)
+
+
+def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`unknown`: a node is outside the cluster for no known reason. The evidence is the end of its log.
+
+    Without quorum every node counts as outside, so a node that is only waiting for the others is not reported.
+    """
+    if not context.is_outside_ring(node.name) or is_accounted_for(context, node.name):
+        return
+    if context.ring.quorate or not node.view.members:
+        lines = (node.journal or node.log)[-6:]
+        if not lines and node.has_read(Topic.LOGS):
+            lines = ("the log is empty",)
+        yield Finding(
+            Severity.ERROR,
+            UNEXPLAINED,
+            f"{node.name} is not a cluster member, and the cause is unknown.",
+            why="The last lines of the node's log may show the cause.",
+            evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
+            certain=False,
+        )
+
+
+def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`answer-unusable`: corosync's tools report a different membership on one member than on the other members."""
+    members = {*context.ring.members}
+    view = node.view
+    if node.name not in members - context.explained or (view.running and view.quorate and {*view.members} == members):
+        return
+    if view.members and context.has_error:
+        return  # the tools work, and the known error is changing the membership
+    why = "A tool on the node is broken or was replaced, or the membership is changing."
+    remedies: tuple[Remedy, ...] = ()
+    if view.members:
+        why = "The membership is changing, or a copy of the node, such as a cloned virtual machine, has its place."
+        manual = "If this stays, look for a second machine with the node's address, and shut that one down."
+        remedies = (Remedy(f"look for a copy of {node.name}", privileged=False, manual=manual),)
+    yield Finding(
+        Severity.ERROR,
+        OUTPUT_UNUSABLE,
+        f"The other nodes list {node.name} as a member, but its own corosync tools do not confirm this.",
+        why=why,
+        remedies=remedies,
+        evidence=(
+            Evidence(_describe_own_view(node), node.name, _TOOL),
+            Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
+        ),
+    )
+
+
+def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
+    """Yield the findings of `corotui status` if no cause was found, so an unhealthy cluster is not shown as healthy.
+
+    A loss of quorum is reported by `quorum_lost` instead.
+    """
+    ring = context.ring
+    if ring.healthy or not ring.quorate or context.has_error:
+        return
+    reported_elsewhere = (*pmxcfs.CODES, PEERS_NOT_CHECKED, QUORUM_FORCED)
+    findings = [finding for finding in ring.findings if finding.code not in reported_elsewhere]
+    errors = [finding for finding in findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"]
+    incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause
+    if errors or any(
+        finding.severity is Severity.WARNING and finding.code not in incomplete for finding in context.found
+    ):
+        yield from errors
+        return
+    yield from (replace(finding, severity=Severity.ERROR) for finding in findings)
+
+
+def _describe_own_view(node: NodeEvidence) -> str:
+    if not node.view.running or not node.view.members:
+        return node.view.error or "the tools list no members"
+    return f"members {joined(node.view.members, '+')}, {'quorate' if node.view.quorate else 'not quorate'}"
+
+
+def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
+    """`settling`: the nodes are forming a new membership, but corosync's tools still list the previous members."""
+    forming = [node for node in context.nodes if node.is_forming and node.view.running]
+    if forming and not context.has_error:
+        yield Finding(
+            Severity.ERROR,
+            SETTLING,
+            "The token was lost, and the nodes are forming a new membership.",
+            why="This normally takes a few seconds. If it persists, check for packet loss with "
+            "`corotui network --prove`.",
+            evidence=tuple(
+                Evidence(
+                    "gather_entered increased, operational_entered did not", node.name, "corosync-cmapctl -m stats"
+                )
+                for node in forming
+            ),
+            certain=False,
+        )
+
+
+def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause`: corosync recorded that it was not scheduled for longer than the token timeout allows.
+
+    This happens if a virtual machine is paused or a machine is overloaded. corosync also records its own startup as a
+    pause (3.1.7), so a pause from before the first log line is ignored: it cannot be distinguished from a startup.
+    """
+    if node.view.last_pause is None:
+        return
+    at, seconds = node.view.last_pause
+    lines = node.journal or node.log
+    known_from = logged_at(lines[0]) + 1 if lines else 0.0  # log timestamps have a resolution of 1 s
+    if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_during_startup(lines, str(at)):
+        return
+    manual = (
+        "`corotui why` shows what the node was doing. Common causes are snapshots, live migration and overcommitted "
+        "hosts. If totem.token is too short for such a pause, `corotui review` proposes a value."
+    )
+    logged = [logged_at(line) - node.clock_offset for line in _lines_about_pauses(node.journal)]
+    often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
+    yield Finding(
+        Severity.WARNING,
+        "scheduling-pause",
+        f"corosync on {node.name} did not run for {seconds:.1f} s{often}.",
+        why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
+        evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
+        remedies=(Remedy("remove the cause of the pause", manual=manual),),
+        certain=seconds > 1,
+    )
+
+
+def _lines_about_pauses(lines: Sequence[str]) -> list[str]:
+    """Return one line for each pause. Totem reports the same pause again, without a stamp."""
+    return [line for line, event in lines_of_kind(lines, LogKind.PAUSE) if event.stamp]
+
+
+def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause`: corosync was paused between two samples, which explains unanswered pings."""
+    if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
+        for finding in scheduling_pause(context, node):
+            yield replace(finding, breaks=(Subject(Part.DELIVERY, node.name), Subject(Part.AGREEMENT)))
+
+
+def _is_during_startup(lines: tuple[str, ...], stamp: str) -> bool:
+    """True if the pause with this stamp was logged during startup, before corosync loaded its services."""
+    logged = next((line for line, event in lines_of_kind(lines, LogKind.PAUSE) if event.stamp == stamp), None)
+    index = len(lines) if logged is None else lines.index(logged)
+    after = takewhile(lambda line: not matches_entry(line, "ready"), lines[index:])
+    return any(matches_entry(line, "services") for line in after)
+
+
+def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
+    """`restarts`: a node left the cluster cleanly and rejoined several times within a minute."""
+    stability = context.ring.stability
+    if stability is None:
+        return
+    for node in context.nodes:
+        name = node.name
+        times = departure_times(stability, name)
+        if not any(other.ring_log for other in context.nodes):
+            times = max(times, _departures_in_journals(context, name), key=len)
+        recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
+        if node.is_down and not exited_recently(node):
+            continue  # the node stayed down, which `daemon-stopped` reports
+        if len(recent) >= MANY_FAILURES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+            yield Finding(
+                Severity.WARNING,
+                RESTARTS,
+                f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
+                node=name,
+                why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",
+                evidence=(Evidence(f"{name} left the cluster {len(recent)} times", None, "journal"),),
+                remedies=(
+                    Remedy(
+                        "find the cause of the restarts",
+                        name,
+                        manual=f"Check the journal on {name} for the stop requests.",
+                    ),
+                ),
+                certain=node.view.running,  # otherwise a second sample shows whether the node returns
+            )
+
+
+def _departures_in_journals(context: DiagnosisContext, name: str) -> list[float]:
+    """Return a node's departures from the last lines of the journals, as the reports of 0.4.0 and earlier have them.
+
+    Those lines may lack the node's returns, without which the record of the past sees a single absence.
+    """
+    longest: list[float] = []
+    for node in context.nodes:
+        times = []
+        for line, event in lines_of_kind(node.journal, LogKind.MEMBERSHIP):
+            is_isolated = 2 * len(event.left) > len(context.nodes)
+            if context.node_ids.get(name) in event.left and not is_isolated:
+                times.append(logged_at(line) - node.clock_offset)
+        longest = max(longest, times, key=len)
+    return longest
+
+
+def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
+    """True if a finding of one of the given severities shows a membership change, and all errors are transient."""
+    changes = (SETTLING, VIEWS_DISAGREE)
+    return any(finding.code in changes and finding.severity in severities for finding in findings) and all(
+        finding.code in TRANSIENT_CODES for finding in findings if finding.severity is Severity.ERROR
+    )
+
+
+def quorum_lost(context: DiagnosisContext) -> Iterator[Finding]:
+    """`majority-lost`, unless the membership is still forming; `quorum-unknown` if unreachable nodes may have it."""
+    running = [node for node in context.nodes if node.is_running]
+    for finding in context.ring.findings:
+        if finding.code == QUORUM_UNKNOWN:
+            yield from _waiting_for(context, running)
+            yield finding
+        elif finding.code == MAJORITY_LOST and not is_settling(assess_findings(context.found), Severity.ERROR):
+            yield from _too_many_votes(context, running)
+            if any(map(_waits_for_all, running)):  # an effect is shown only with its headline
+                finding = replace(finding, what=f"{finding.what} {_WAIT_FOR_ALL}")
+            yield finding
+
+
+def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """`waits-for-all`: the running nodes have enough votes, but wait_for_all withholds quorum until all nodes join."""
+    waiting = [
+        node
+        for node in running
+        if not node.view.quorate and _waits_for_all(node) and (node.view.total_votes or 0) >= (node.view.quorum or 0)
+    ]
+    if waiting:
+        name = waiting[0].name
+        missing = joined(context.ring.unheard)
+        votes = (
+            (f"{format_count(node.view.total_votes or 0, 'vote')}, {node.view.quorum} needed", node.name)
+            for node in waiting
+        )
+        yield Finding(
+            Severity.ERROR,
+            WAITS_FOR_ALL,
+            f"{joined([node.name for node in waiting])} {'is' if len(waiting) == 1 else 'are'} waiting for "
+            f"{missing} (wait_for_all).",
+            node=name if len(waiting) == 1 else None,
+            why=_WAIT_FOR_ALL,
+            evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
+            remedies=(Remedy(f"start {missing}", manual="Quorum returns when all nodes have joined."),),
+        )
+
+
+def _too_many_votes(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
+    """`votes-differ`: the cluster has no quorum because it expects more votes than corosync.conf defines."""
+    configured = context.effects.expected_votes
+    affected = [node for node in running if configured is not None and (node.view.expected_votes or 0) > configured]
+    if affected:
+        yield Finding(
+            Severity.ERROR,
+            VOTES_DIFFER,
+            f"The cluster expects {affected[0].view.expected_votes} votes, but corosync.conf defines {configured}.",
+            why="Quorum is calculated from the expected votes of the running daemons. Either the value was changed "
+            "with `corosync-quorumtool -e`, or a removed node is still counted.",
+            evidence=tuple(
+                Evidence(f"expected votes: {node.view.expected_votes}", node.name, _TOOL) for node in affected
+            ),
+            remedies=_reload_votes(context),
+        )
+
+
+def _waits_for_all(node: NodeEvidence) -> bool:
+    view = node.view
+    enough = view.total_votes is not None and view.quorum is not None and view.total_votes >= view.quorum
+    logged = last_line(without_ended(node.journal[-30:]), "waiting-for-all")
+    return (enough and "WaitForAll" in view.flags) or logged is not None

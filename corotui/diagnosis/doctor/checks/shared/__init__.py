@@ -1,0 +1,1 @@
+"""Questions and remedies that several checks share. Pure."""

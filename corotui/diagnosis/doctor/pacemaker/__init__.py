@@ -1,1 +1,0 @@
-"""Collects and interprets the evidence that explains why Pacemaker does not run or protect a service."""

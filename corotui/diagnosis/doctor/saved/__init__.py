@@ -1,0 +1,1 @@
+"""The checks for saved input: archives, logs, a CIB and pasted text."""

@@ -1,0 +1,121 @@
+"""The doctor's findings for the incidents that `why --from` finds in the same files. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.short_names import comparable_name
+from corotui.cluster.subject import Part, Role, Subject, subjects_on
+from corotui.diagnosis.doctor.assess.incidents import incident_finding, missing_logs, unread_logs
+from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
+from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure
+from corotui.diagnosis.doctor.saved.subjects import node_subject, unit_subject
+from corotui.diagnosis.incidents.advice_text import prevention_text
+from corotui.diagnosis.incidents.analysis import analyse_index
+from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS, failed_daemon
+from corotui.diagnosis.incidents.file_errors import with_errors_in_files
+from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.presentation import link_sentences
+from corotui.diagnosis.incidents.selection import gravest
+from corotui.stack.logs.error_lines import ErrorCollector
+from corotui.stack.logs.error_ranking import yearless_time
+from corotui.stack.logs.files import LogFiles
+
+_VAGUE_TRIGGERS = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.VOTES_LOST, TriggerKind.QDEVICE_LOST)
+_KINDS_WITH_ERROR = (IncidentKind.RESOURCE_FAILED, IncidentKind.DAEMON_FAILED, IncidentKind.FENCING_FAILED)
+"""For these, the error of the program is a better answer than the course of the incident."""
+_PARTS = {
+    **dict.fromkeys((TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.PAUSE_OR_NETWORK), Part.LINK),
+    **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.PACKETS_REJECTED, TriggerKind.RECEIVE_FAILED), Part.DELIVERY),
+    **dict.fromkeys((TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.INTERFACE),
+    **dict.fromkeys((TriggerKind.PAUSE, TriggerKind.KERNEL_LOCKUP), Part.SCHEDULING),
+    **dict.fromkeys((TriggerKind.QDEVICE_LOST, TriggerKind.VOTES_LOST), Part.DEVICE_VOTE),
+}
+"""The part on which each trigger acts. A logged error explains the incident if it breaks that part."""
+_LEAD = 120.0  # seconds by which an error may precede the failure of a resource or a daemon
+_CLOCK_SLACK = 2.0  # seconds
+_MAX_INCIDENTS = 20
+_MAX_LINKS = 2
+_MAX_NAMED_FILES = 3
+
+
+def incident_results(
+    events: LogFiles, errors: ErrorCollector, paths: Sequence[str], surplus: Collection[str]
+) -> tuple[IncidentResults, list[Finding]]:
+    """Return the incidents, and findings for the nodes without a log, except the `surplus` ones."""
+    if not events.logs:
+        return IncidentResults(), [unread_logs("No log could be searched for incidents.")]
+    index = EventIndex(events.log_set(None))
+    report = with_kept_causes(analyse_index(index, None))
+    missing = missing_logs(replace(report, nodes=tuple(logs for logs in report.nodes if logs.node not in surplus)))
+    why = command("corotui", "why", "--from", *(paths if len(paths) <= _MAX_NAMED_FILES else ["FILE..."]))
+    failures = [incident for incident in report.incidents if incident_finding(incident).severity is not Severity.INFO]
+    links = [_link_finding(sentence.text) for sentence in link_sentences(report)[:_MAX_LINKS]]
+    if not failures:
+        # In an excerpt, an orderly stop is what the operator is asking about.
+        orderly = [incident_finding(incident, why) for incident in report.incidents[-1:] if errors.is_excerpt]
+        links = [replace(link, role=Role.PROBLEM) for link in links]
+        return IncidentResults((), [*links, *orderly], has_any=bool(report.incidents)), missing
+    worst = gravest(failures)
+    newest_first = failures[::-1]
+    listed = sorted(newest_first, key=lambda incident: incident is not worst)[:_MAX_INCIDENTS]
+    main, *others = with_errors_in_files(errors, index, listed, report.changes)
+    finding = _with_advice(incident_finding(main, why), main)
+    if _is_explained(main) and main is failures[-1]:
+        finding = replace(finding, breaks=_lasting_effects(main, is_excerpt=errors.is_excerpt))
+    logged = [_as_failure(finding, main), *(_as_failure(incident_finding(other, why), other) for other in others)]
+    return IncidentResults(logged, links, has_any=True), missing
+
+
+def _is_explained(incident: Incident) -> bool:
+    return incident.kind not in _KINDS_WITH_ERROR and incident.trigger.kind not in _VAGUE_TRIGGERS
+
+
+def _lasting_effects(incident: Incident, *, is_excerpt: bool) -> tuple[Subject, ...]:
+    """Return what a status may still show of the last incident. In a whole log, that incident may be long over."""
+    nodes = [comparable_name(node) for node in incident.nodes]
+    if is_excerpt:
+        return subjects_on(nodes, Part.PACEMAKER, Part.FENCING, Part.QUORUM)
+    return subjects_on(nodes, Part.PACEMAKER)
+
+
+def _as_failure(finding: Finding, incident: Incident) -> LoggedFailure:
+    about = _subjects(incident)
+    offset = incident.timeline[0].event.line.utc_offset if incident.timeline else 0
+    began = yearless_time(incident.start + offset)
+    ended = yearless_time(incident.end + offset) + _CLOCK_SLACK
+    period = (began - _LEAD, ended)
+    if about[0].part is Part.LINK:  # a node that is fenced takes the carrier of a direct cable with it
+        period = (began - LOSS_LEAD, began + _CLOCK_SLACK)
+    aftermath = (began + _CLOCK_SLACK, ended) if incident.trigger.kind is TriggerKind.UNKNOWN else None
+    return LoggedFailure(replace(finding, about=about), period, _is_explained(incident), aftermath)
+
+
+def _subjects(incident: Incident) -> tuple[Subject, ...]:
+    """Return what has failed first."""
+    trigger = incident.trigger
+    if incident.kind is IncidentKind.FENCING_FAILED:
+        return (node_subject(Part.FENCING, "".join(incident.nodes[:1])),)
+    if trigger.kind in RESOURCE_TRIGGERS:
+        return (Subject(Part.RESOURCE, trigger.subject),)
+    if failed_daemon(incident) and (trigger.kind is TriggerKind.DAEMON_DIED or incident.has_failed_to_restart):
+        return (unit_subject(failed_daemon(incident), trigger.node),)
+    part = _PARTS.get(trigger.kind, Part.OTHER)
+    nodes = (trigger.node,) if trigger.node else incident.nodes
+    return tuple(node_subject(part, node) for node in nodes) or (Subject(part),)
+
+
+def _link_finding(what: str) -> Finding:
+    manual = "Check the cables, switch ports and load of this link. `corotui doctor --prove` tests it."
+    return Finding(Severity.WARNING, "link-failed", what, remedies=(Remedy("check the link", manual=manual),))
+
+
+def _with_advice(finding: Finding, incident: Incident) -> Finding:
+    if incident.kind in _KINDS_WITH_ERROR and incident.errors:
+        return finding
+    advice = [Remedy("prevent a repetition", manual=prevention_text(item)) for item in incident.prevention[:1]]
+    return replace(finding, remedies=(*advice, *finding.remedies))

@@ -1,0 +1,61 @@
+"""Assess the findings from saved input, in which the past matters more than on live nodes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Part, Role
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.saved.subjects import with_short_names
+
+_ROLE_ORDER = (Role.PROBLEM, Role.PAST, Role.EFFECT, Role.RISK)
+"""People save logs because of an incident, so it matters more than a risk."""
+_NEED_OWN_STEP = (Part.UNITY, Part.FENCING, Part.RESOURCE)
+"""These effects outlast the repair of their cause."""
+
+
+def assessed(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the distinct findings with their roles and causes, most important first."""
+    distinct: dict[tuple[str, str, str | None, str], Finding] = {}
+    for finding in findings:
+        distinct.setdefault((finding.code, finding.what, finding.node, finding.place), with_short_names(finding))
+    # The parts of an input are from different moments. A link between them is not sure enough to hide an effect.
+    linked = assess_findings(distinct.values(), keeps_all=True)
+    effects: dict[tuple[str, str | None, str], list[Finding]] = {}
+    for finding in linked:
+        if cause := finding.cause:
+            effects.setdefault((cause.code, cause.node, cause.place), []).append(finding)
+    # The assessment puts a certain incident first, but the caller has put the gravest one first.
+    numbers = {finding.what: number for number, finding in enumerate(distinct.values()) if finding.is_past}
+    linked.sort(key=lambda finding: numbers.get(finding.what, -1))
+    ranked = []
+    for finding in linked:
+        if finding.cause:
+            ranked.append((_position(finding, has_effects=False), _as_effect(finding)))
+            continue
+        own = effects.pop((finding.code, finding.node, finding.place), [])
+        root = _as_cause(finding, own)
+        ranked.append((_position(root, has_effects=bool(own)), root))
+    return tuple(finding for _, finding in sorted(ranked, key=lambda pair: pair[0]))
+
+
+def _as_effect(finding: Finding) -> Finding:
+    has_own_step = finding.severity is not Severity.ERROR or finding.about[0].part in _NEED_OWN_STEP
+    return finding if has_own_step else replace(finding, remedies=())
+
+
+def _as_cause(finding: Finding, effects: Sequence[Finding]) -> Finding:
+    """An incident whose effects last is a present problem."""
+    if not effects:
+        return finding
+    severity = min((other.severity for other in (finding, *effects)), key=lambda severity: severity.rank)
+    return replace(finding, severity=severity, role=Role.PROBLEM)
+
+
+def _position(finding: Finding, *, has_effects: bool) -> tuple[bool, int, int, bool]:
+    """Return what the assessment does not know of the order. False sorts before True."""
+    is_harm = finding.about[0].part is Part.UNITY and finding.severity is Severity.ERROR
+    is_idle_setting = finding.code.startswith("conf-") and not has_effects
+    return not is_harm, finding.severity.rank, _ROLE_ORDER.index(finding.role or Role.RISK), is_idle_setting

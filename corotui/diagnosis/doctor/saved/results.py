@@ -1,0 +1,85 @@
+"""What the readers of saved input have found, before `conclusions.py` combines it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import field
+from typing import TYPE_CHECKING, Final
+
+from corotui.classes import dataclass
+from corotui.cluster.finding import Finding
+from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.assess.assessment import explains
+from corotui.stack.logs.parts import TextPart
+from corotui.stack.messages.dictionary import ExplainedMessage
+
+if TYPE_CHECKING:  # `explain` needs it only for a status
+    from corotui.diagnosis.doctor.saved.status.reader import SavedStatus
+
+LOSS_LEAD: Final = 45.0
+"""Seconds by which a cause may precede the loss of a node. The longest usual token timeout is 30 s."""
+
+
+@dataclass(slots=True)
+class PartResults:
+    """What the status output and the configuration files show."""
+
+    conf: list[Finding] = field(default_factory=list)
+    corosync: list[Finding] = field(default_factory=list)
+    pacemaker: list[Finding] = field(default_factory=list)
+    units: list[Finding] = field(default_factory=list)
+    entries: list[ExplainedMessage] = field(default_factory=list)
+    """The conclusions from status output as entries of the message dictionary."""
+    failed: set[str] = field(default_factory=set)
+    """The names of the resources that have failed, and of their agents."""
+    stopped: set[str] = field(default_factory=set)
+    """The names of the resources that are not running."""
+    skipped: dict[TextPart, str] = field(default_factory=dict)
+    """A description of each part that cannot be checked."""
+    statuses: Sequence[SavedStatus] = ()
+    """The statuses of Pacemaker that no later one replaces."""
+    doubts: tuple[str, ...] = ()
+    """Sentences about why they do not prove that the cluster is healthy."""
+    has_unread_status: bool = False
+    shows_quorum: bool = False
+    """True if corosync's tools show whether the cluster has quorum."""
+    has_exit_reason: bool = False
+
+    @property
+    def findings(self) -> list[Finding]:
+        return [*self.conf, *self.corosync, *self.pacemaker, *self.units]
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedFailure:
+    """Something that has failed at a certain time. Only a cause of the same time explains it."""
+
+    finding: Finding
+    period: tuple[float, float] | None = None
+    """When its cause can have been logged, as in `LoggedError.at`. None if the lines have no time."""
+    is_explained: bool = False
+    """True if it is the loss of a node, and the logs show what began it."""
+    aftermath: tuple[float, float] | None = None
+    """If its cause is unknown, the period in which an error is only a part of its course."""
+
+    @property
+    def subject(self) -> Subject:
+        """Its subject in the assessment, which knows no times. Only a cause that names this subject breaks it."""
+        return Subject(Part.OTHER, self.finding.what)
+
+    def follows(self, cause: Finding, at: float | None) -> bool:
+        """True if a cause that was logged at a time explains it."""
+        is_in_time = at is None or self.period is None or self.period[0] <= at <= self.period[1]
+        return is_in_time and self.finding.about[0].part is not Part.OTHER and explains(cause, self.finding)
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentResults:
+    """What the search for incidents has found."""
+
+    failures: Sequence[LoggedFailure] = ()
+    """The most severe first."""
+    others: Sequence[Finding] = ()
+    """Failed links, and orderly stops."""
+    has_any: bool = False
+    """True if there is any incident, even a planned one. It accounts for the messages about lost nodes and links."""
