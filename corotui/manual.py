@@ -1,4 +1,4 @@
-"""The manual in `guide/`: its pages, their search, and the page for each finding.
+"""The manual in `guide/`: its pages and their search.
 
 A topic is what `corotui man` accepts: a page such as "no-quorum", or a section such as "no-quorum/split-brain".
 """
@@ -6,7 +6,6 @@ A topic is what `corotui man` accepts: a page such as "no-quorum", or a section 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
@@ -18,38 +17,6 @@ CHANGELOG = "changelog"
 """The topic of the changelog. It describes earlier releases, so the search leaves it out."""
 COMMAND_PAGES = ("failover-test", "practice", "review")
 """The pages that have the name of a command. Their topics end in ".md", because the name selects the command."""
-FINDING_PAGES = {
-    "no-quorum": "declared-dead fence-device-paused majority-lost quorum-forced quorum-unknown separate-rings "
-    "split-brain waits-for-all",
-    "recovery": "change-",
-    "troubleshooting": "resource-failed resource-stopped",
-    "node-return": "data-ahead data-crashed data-disk-full data-diverged data-locked data-missing data-outdated "
-    "data-uncompared data-unread failed-stop-outdated fencing-loop repair-hold return-unsafe",
-    "incidents": "incident lost-lately",
-    "replication": "replica- replication- resource-standby-unfit writes-blocked",
-    "review": "already-degraded bond-lacp-slow bond-mode constraint-left-over fail-count-left-over failover-suspended "
-    "hana-hook-missing sap-ers-beside-ascs "
-    "failure- fence-race fencing-timeout-short link-latency monitor-fences needs-repair not-started-at-boot "
-    "quorum-device-critical quorum-policy review- token-long",
-    "stability": "token-margin-thin",
-    "fence-devices": "fence- fencing-off node-unfenceable",
-    "resets": "dlm- sbd- unclean-unfenceable",
-    "pacemaker-changes": "fencing-unknown shutdown-blocked",
-    "actions": "node-maintenance node-standby pacemaker-maintenance",
-    "tested": "pacemaker-untested",
-    "distributions": "package-unavailable repository-disabled signed-packages-only unattended-restart",
-    "pacemaker": "address-stays needs-registration "
-    "node-unclean node-unhealthy pacemaker- resource- resources-off ticket-",
-    "causes": "no-carrier service-not-listening service-port-closed service-probe-failed",
-    "quorum-device": "qdevice- qnetd-",
-    "proxmox": "managed-by-proxmox pmxcfs- proxmox-",
-    "addresses": "address-gone other-addresses",
-    "links": "links-share-interface single-link",
-    "changes": "changed-on-nodes conf-differs conf-not-applied",
-    "corosync-conf": "conf-",
-    "from-source": "build-",
-}
-"""The beginnings of the finding codes that each page covers. The first match counts."""
 
 LINK = regex(r"\[([^\[\]]+)\]\(([^)]+)\)")
 _HIDDEN = regex(r"(?m)^(?:<!--.*-->|!\[.*\))$")  # comments and images
@@ -86,20 +53,6 @@ class ManualMatch:
 
 def page_topic(page: str) -> str:
     return f"{page}.md" if page in COMMAND_PAGES else page
-
-
-def finding_page(code: str) -> str:
-    for page, beginnings in FINDING_PAGES.items():
-        if code.startswith(tuple(beginnings.split())):
-            return page
-    return "troubleshooting"
-
-
-def manual_hint(codes: Iterable[str]) -> str:
-    """Return one line with the commands that show the first two pages for these finding codes."""
-    pages = list(dict.fromkeys(map(finding_page, codes)))
-    commands = [f"`corotui man {page_topic(page)}`" for page in pages[:2]]
-    return f"See {' and '.join(commands)}."
 
 
 def page_names() -> tuple[str, ...]:

@@ -24,13 +24,13 @@ from corotui.cli.prose import Prose, wrap_prose
 from corotui.cluster import events
 from corotui.cluster.events import Event, Note
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RemedyAction, RollOut, Severity
+from corotui.cluster.finding_codes import manual_hint
 from corotui.cluster.gap_log import GapLog
 from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
-from corotui.manual import manual_hint
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""

@@ -18,17 +18,16 @@ from corotui.cli.definitions import COMMANDS
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding_codes import code_rows, row_of
 from corotui.manual import (
     CHANGELOG,
     COMMAND_PAGES,
-    FINDING_PAGES,
     GUIDE,
-    finding_page,
     page_file,
     page_names,
     read_topic,
 )
-from corotui.stack.messages.glossary import load_finding_codes
+from corotui.stack.messages.dictionary import load_messages
 from tests.support.command_line import CommandLine, in_shell
 
 
@@ -108,11 +107,10 @@ def test_completion_offers_commands_and_pages() -> None:
     assert {"review", "review.md", "resets"} <= {word for word, _ in candidates(["man", "re"])}
 
 
-def test_each_entry_of_finding_pages_leads_from_a_code_to_a_page() -> None:
-    assert set(FINDING_PAGES) <= set(page_names())
-    for page, beginnings in FINDING_PAGES.items():
-        for beginning in beginnings.split():
-            assert page in {finding_page(code) for code in load_finding_codes() if code.startswith(beginning)}
+def test_each_code_leads_to_a_page() -> None:
+    codes = (*code_rows(), *(message.key for message in load_messages()), "conf-netmtu")
+    assert {row_of(code).page for code in codes} <= set(page_names())
+    assert (row_of("conf-netmtu").page, row_of("sbd-reset").page) == ("corosync-conf", "resets")
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ from corotui.cli import exit_codes
 from corotui.cli.option_help import explain_name
 from corotui.cli.output import Output, finding_lines
 from corotui.cluster.finding import PROBLEMS_ENDED, Finding, Severity
+from corotui.cluster.finding_codes import manual_hint
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
@@ -19,7 +20,6 @@ from corotui.diagnosis.doctor.saved.conclusions import conclude, logged_errors
 from corotui.diagnosis.doctor.saved.missing_input import unread_outputs
 from corotui.diagnosis.doctor.saved.results import IncidentResults, PartResults
 from corotui.errors import CorotuiError, FileError
-from corotui.manual import manual_hint
 from corotui.monitor.json_form import to_json_form
 from corotui.patterns import regex
 from corotui.setup.source.releases import read_manifest

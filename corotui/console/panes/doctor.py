@@ -14,6 +14,7 @@ from corotui.cluster.finding import (
     in_brief,
     with_effects_folded,
 )
+from corotui.cluster.finding_codes import manual_hint
 from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.subject import Role
 from corotui.console.keys import KeyBinding
@@ -27,7 +28,6 @@ from corotui.console.render.findings import (
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
-from corotui.manual import manual_hint
 from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
+from corotui.cluster.finding_codes import code_rows
+
 _ALIASES = {"bastion": "jump host", "qdevice": "quorum device", "stonith": "fencing"}
 """Other names of glossary terms, in lower case."""
 
@@ -18,7 +20,7 @@ def load_glossary() -> Mapping[str, str]:
 
 def load_finding_codes() -> Mapping[str, str]:
     """Return the description of each finding code, in alphabetical order."""
-    return _load("findings")
+    return {code: row.means for code, row in code_rows().items()}
 
 
 def load_refusal_codes() -> Mapping[str, str]:

@@ -25,7 +25,6 @@ from tests.support.code_index import CODE_INDEX, render_code_index
 from tests.support.code_structure import SOURCE
 
 PACKAGE = Path(corotui.__file__).parent
-FINDING_FACTORIES = {"Finding", "_error", "_warning", "_info"}
 CODE = re.compile(r"[a-z]+(-[a-z]+)*").fullmatch
 DOCUMENTS_CODE = re.compile(r"Code of|Finding code").search
 
@@ -37,23 +36,49 @@ def texts(node: ast.AST) -> Iterator[str]:
             yield part.value
 
 
-def codes_of(tree: ast.Module) -> Iterator[str]:
-    """Yield the codes passed to finding constructors, and constants documented as codes."""
+def code_expressions(tree: ast.Module) -> Iterator[ast.expr]:
+    """Yield what a module passes on as the code of a finding, or documents as one."""
+    positions = {"Finding": 1}
+    for node in tree.body:
+        if isinstance(node, ast.FunctionDef) and "Finding" in ast.unparse(node.returns or node.args):
+            names = [argument.arg for argument in node.args.args]
+            positions |= {node.name: names.index("code")} if "code" in names else {}
     for node in ast.walk(tree):
-        if isinstance(node, ast.Call) and ast.unparse(node.func) in FINDING_FACTORIES:
-            for argument in node.args[:2]:
-                yield from texts(argument)
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in positions:
+            yield from node.args[positions[ast.unparse(node.func)] :][:1]
+        elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) in ("code", "_CODES"):
+            yield node.value
     for constant, doc in pairwise(tree.body):
         if isinstance(constant, ast.Assign) and isinstance(doc, ast.Expr) and DOCUMENTS_CODE(ast.unparse(doc)):
-            yield from texts(constant.value)
+            yield constant.value
+
+
+def codes_of(tree: ast.Module, constants: dict[str, str]) -> Iterator[str]:
+    """Yield the codes of a module's findings, whether it writes them out or uses constants."""
+    waiting = list(code_expressions(tree))
+    while waiting:
+        node = waiting.pop()
+        if isinstance(node, ast.IfExp):
+            waiting += (node.body, node.orelse)
+        elif isinstance(node, ast.Dict):
+            waiting += node.values
+        elif isinstance(node, ast.Constant):
+            yield from texts(node)
+        elif (name := ast.unparse(node).rpartition(".")[2]).isupper() and name in constants:
+            yield constants[name]
 
 
 @pytest.mark.slow
-def test_every_finding_code_has_a_description() -> None:
-    paths = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in ("conf", "console")]
-    given = {code for path in paths for code in codes_of(SOURCE.trees[SOURCE.module(path)])}
-    given |= {code for message in load_messages() for code in message.findings}
-    assert len(given) > 100
+def test_every_finding_code_has_a_row() -> None:
+    all_constants: dict[str, str] = {}
+    for tree in SOURCE.trees.values():
+        all_constants |= {name: text for name, text in string_constants(tree).items() if CODE(text)}
+    given = {code for message in load_messages() for code in message.findings}
+    for path in PACKAGE.rglob("*.py"):
+        if re.search(r"\bFinding\b", path.read_text("utf-8")):
+            tree = SOURCE.trees[SOURCE.module(path)]
+            given.update(codes_of(tree, all_constants | string_constants(tree)))
+    assert len(given) > 200
     assert given - set(load_finding_codes()) == set()
 
 

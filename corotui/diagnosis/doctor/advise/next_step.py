@@ -3,25 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from enum import IntEnum, auto
 from functools import partial
 
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
-    SEPARATE_RINGS,
     SETTLING,
-    SPLIT_BRAIN,
     Finding,
     PacemakerChange,
     Risk,
     Severity,
 )
+from corotui.cluster.finding_codes import Urgency, row_of
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
-from corotui.diagnosis.doctor.checks import data
-from corotui.diagnosis.doctor.checks.dead_nodes import DEVICE_PAUSED, WAITS_FOR_ALL, objections_to_declaring
-from corotui.diagnosis.doctor.checks.fencing_loops import FENCING_LOOP
+from corotui.diagnosis.doctor.checks.dead_nodes import objections_to_declaring
 from corotui.diagnosis.doctor.checks.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.guidance import Guidance
@@ -29,81 +25,27 @@ from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.links import is_losing_a_member
-from corotui.monitor.membership import MAJORITY_LOST, QUORUM_UNKNOWN
 from corotui.monitor.pacemaker_checks.codes import (
-    DEVICE_DOWN,
     HELD,
     NOT_JOINED,
     PACEMAKER_UNKNOWN,
     RUNS_TWICE,
-    STOPPED,
-    SUSPENDED,
     UNCLEAN,
-    WRITES_BLOCKED,
 )
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.view import PacemakerView
-from corotui.monitor.proxmox.pmxcfs import DIVERGED
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.stack.replication.repair import DataDamage
 
 _SLOW_ACTION = "resource-action-slow"
 _FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents of databases advise
 
 
-class _Urgency(IntEnum):
-    HARM = auto()
-    """Further damage is being done."""
-    SPACE = auto()
-    """No other repair works on a full disk."""
-    RECOVERY = auto()
-    """The nodes should start together, so all of them are prepared first."""
-    DEAD_NODE = auto()
-    SPLIT = auto()
-    """The missing nodes may be running. Other errors, such as a failed fencing, are then only its effects."""
-    ERROR = auto()
-    UNEXPLAINED_OUTAGE = auto()
-    """Any other error may be its cause."""
-    SPARE_VOTE = auto()
-    """The quorum device has failed, but the nodes have quorum without it."""
-    MISSING_NODES = auto()
-    """The cluster waits for nodes that only physical work can bring back."""
-    PROTECTION = auto()
-    """A node must be prepared before it comes back."""
-    WRITES = auto()
-    COPY = auto()
-    POWER = auto()
-    WARNING = auto()
-    FENCE_DEVICE = auto()
-    LEFTOVER = auto()
-    QUORUM_DEVICE = auto()
-    """While quorum is forced. corosync-qdevice exits if it reaches qnetd while a node has extra votes."""
-
-
-_IMMEDIATE = (_Urgency.HARM, _Urgency.SPACE, _Urgency.DEAD_NODE, _Urgency.PROTECTION)
+_IMMEDIATE = (Urgency.HARM, Urgency.SPACE, Urgency.DEAD_NODE, Urgency.PROTECTION)
 """The steps that are right whatever Pacemaker is doing."""
-_URGENCIES = {
-    **dict.fromkeys((SPLIT_BRAIN, SEPARATE_RINGS, RUNS_TWICE, DIVERGED), _Urgency.HARM),
-    **dict.fromkeys((CHANGE_INTERRUPTED, FENCING_LOOP, DataDamage.AHEAD), _Urgency.HARM),
-    data.DISK_FULL: _Urgency.SPACE,
-    **dict.fromkeys(
-        (DataDamage.CRASHED, DataDamage.LOCKED, DataDamage.OUTDATED, data.STOP_OUTDATED), _Urgency.RECOVERY
-    ),
-    **dict.fromkeys((WAITS_FOR_ALL, QUORUM_UNKNOWN, MAJORITY_LOST, UNCLEAN), _Urgency.MISSING_NODES),
-    **dict.fromkeys((QUORUM_FORCED, SUSPENDED, data.MOVE_LEFT), _Urgency.LEFTOVER),
-    **dict.fromkeys((DataDamage.DIVERGED, DataDamage.MISSING, DataDamage.UNCOMPARED, data.UNREAD), _Urgency.COPY),
-    # These bring a standby back within seconds, which is better than to give up the synchronous replication.
-    **dict.fromkeys((STOPPED, HELD), _Urgency.ERROR),
-    WRITES_BLOCKED: _Urgency.WRITES,
-    data.RETURN_UNSAFE: _Urgency.PROTECTION,
-    NODE_UNREACHABLE: _Urgency.POWER,
-    # The BMC of a dead machine returns with it.
-    **dict.fromkeys((DEVICE_DOWN, DEVICE_PAUSED), _Urgency.FENCE_DEVICE),
-}
 
 
 def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:
@@ -154,24 +96,26 @@ def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
     return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)
 
 
-def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_split: bool) -> _Urgency:
-    is_device_fault = finding.code.startswith(("qdevice-", "qnetd-"))
+def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_split: bool) -> Urgency:
+    listed = row_of(finding.code).urgency
+    is_device_fault = listed is Urgency.QUORUM_DEVICE
     if is_device_fault and is_forced:
-        return _Urgency.QUORUM_DEVICE
+        return Urgency.QUORUM_DEVICE
     if is_device_fault and is_quorate and finding.severity is Severity.ERROR:
-        return _Urgency.SPARE_VOTE
+        return Urgency.SPARE_VOTE
     changes = [remedy.pacemaker_change for remedy in finding.remedies]
     if PacemakerChange.CONFIRM_DEAD in changes:
-        return _Urgency.DEAD_NODE
-    if may_be_split and _URGENCIES.get(finding.code) is _Urgency.MISSING_NODES:
-        return _Urgency.SPLIT
-    if finding.code in _URGENCIES:
-        return _URGENCIES[finding.code]
-    if finding.severity is Severity.ERROR and finding.code.startswith("resource-") and not finding.certain:
-        return _Urgency.UNEXPLAINED_OUTAGE
+        return Urgency.DEAD_NODE
+    if may_be_split and listed is Urgency.MISSING_NODES:
+        return Urgency.SPLIT
+    if listed is Urgency.UNEXPLAINED_OUTAGE:
+        if finding.severity is Severity.ERROR and not finding.certain:
+            return listed
+    elif listed is not None and not is_device_fault:
+        return listed
     if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
-        return _Urgency.ERROR
-    return _Urgency.WARNING
+        return Urgency.ERROR
+    return Urgency.WARNING
 
 
 def _splits(state: Pacemaker | None, findings: Sequence[Finding]) -> Iterator[str]:

@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import NODE_UNREACHABLE, SPLIT_BRAIN, Finding, PacemakerChange, Remedy, Risk, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.checks import data, dead_nodes
 from corotui.diagnosis.doctor.checks.shared.standing import pending_merge
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
-from corotui.diagnosis.doctor.parts import part_of
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.membership import MAJORITY_LOST
 from corotui.monitor.proxmox.pmxcfs import DIVERGED

@@ -4,7 +4,7 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 
 1. Each check in `diagnose.py` says what it has found. `case.py` adds what the logs show. No check sorts, or edits
    another check's finding. One that concludes by elimination, such as `silent-drop`, skips nodes with a known cause.
-2. Each finding is about a subject: a part of the cluster on some nodes. `parts.py` has the part for each code. A check
+2. Each finding is about a subject: a part of the cluster on some nodes. `findings.toml` has it for each code. A check
    that knows more sets `Finding.about` and `Finding.links`, and may name further subjects in `Finding.breaks`.
 3. `_DEPENDENTS` says which parts fail with each part, on the same node.
 4. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A dormant
@@ -25,9 +25,10 @@ from dataclasses import replace
 from functools import cache
 
 from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.subject import Part, Role, subjects_on
-from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes, part_of
+from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
 
 _OUTLAST_A_BOOT = (Part.UNITY, Part.RECOVERY, *OF_RESOURCES, Part.DATA, Part.RETURN, Part.OPERATION)
 _DEPENDENTS: dict[Part, tuple[Part, ...]] = {

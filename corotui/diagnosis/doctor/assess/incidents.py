@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
 from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assess.assessment import explains
@@ -15,7 +16,7 @@ from corotui.diagnosis.doctor.assess.stored.for_incidents import failed_subjects
 from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.checks.quorum import RESTARTS
 from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
-from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.incidents.change_text import error_text
 from corotui.diagnosis.incidents.downtime_text import downtime_text
 from corotui.diagnosis.incidents.model import (

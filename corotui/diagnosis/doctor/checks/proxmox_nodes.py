@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.limits import joined
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.shared.standing import NodeStanding, pending_merge, proxmox_name, standing_of
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, find_own_node_id, summarise_conf_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.parts import part_of
 from corotui.monitor.proxmox import pmxcfs
 from corotui.stack.facts.pmxcfs import PmxcfsState
 

@@ -11,9 +11,10 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.finding import Finding
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.diagnosis.doctor.parts import affected_nodes, part_of
+from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.stack.logs.error_ranking import LoggedError
 from corotui.stack.logs.error_rating import Author, is_symptom
 from corotui.stack.logs.failure_logs import DAEMON_TAGS

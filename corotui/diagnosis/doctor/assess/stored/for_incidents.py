@@ -13,12 +13,13 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from corotui.cluster.finding import CHANGED, COMPARED, Finding, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.assess.stored.selection import diagnosed_nodes, final_diagnoses
-from corotui.diagnosis.doctor.parts import affected_nodes, part_of, recorded_finding
+from corotui.diagnosis.doctor.parts import affected_nodes, recorded_finding
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
     Incident,

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.assess.stored.selection import final_diagnoses
 from corotui.diagnosis.doctor.guidance import explains_more
-from corotui.diagnosis.doctor.parts import part_of, recorded_finding
+from corotui.diagnosis.doctor.parts import recorded_finding
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import Interval, IntervalKind
 

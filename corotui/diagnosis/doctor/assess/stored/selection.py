@@ -7,9 +7,10 @@ from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import Finding
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assess.assessment import explains
-from corotui.diagnosis.doctor.parts import part_of, recorded_finding
+from corotui.diagnosis.doctor.parts import recorded_finding
 from corotui.monitor.events.kinds import EventKind
 
 if TYPE_CHECKING:
