@@ -76,6 +76,8 @@ class QuorumImpact:
     """The stopped nodes without which quorum does not return, because wait_for_all is in effect."""
     is_minority: bool = False
     """True if nodes are removed while the members have fewer votes than their corosync.conf requires."""
+    is_assumed: bool = field(default=False, metadata=NOT_STORED)
+    """True if the daemons' votes were not read, so that the effect is the worst that corosync.conf allows."""
 
     @property
     def is_lost(self) -> bool:

@@ -57,6 +57,10 @@ def describe_quorum(quorum: QuorumImpact) -> str:
     return f"{text} ({votes.present} of {format_count(votes.total, 'vote')}, {votes.required} required)"
 
 
+def _quorum_sentence(quorum: QuorumImpact) -> str:
+    return f"Quorum {'may' if quorum.is_assumed else 'will'} be {describe_quorum(quorum)}."
+
+
 def describe_loss(quorum: QuorumImpact) -> str:
     """Return how long quorum is lost, such as "for about 3 to 7 s"."""
     if quorum.awaited:
@@ -220,7 +224,7 @@ def describe_risks(impact: Impact) -> Iterator[str]:
         if data.may_lose_data:
             yield f"{describe_data(data)}."
     if impact.quorum.is_lost:
-        yield f"Quorum will be {describe_quorum(impact.quorum)}."
+        yield _quorum_sentence(impact.quorum)
     if impact.quorum.is_taken:
         yield describe_removal_without_quorum(impact)
     yield from _resource_sentences(impact, ResourceEffect.LEFT_RUNNING)
@@ -238,7 +242,7 @@ def describe_risks(impact: Impact) -> Iterator[str]:
 
 def _quorum_assurance(quorum: QuorumImpact) -> Iterator[str]:
     if quorum.effect not in _QUIET_QUORUM and not quorum.is_lost and not quorum.is_taken:
-        yield f"Quorum will be {describe_quorum(quorum)}."
+        yield _quorum_sentence(quorum)
 
 
 def describe_assurances(impact: Impact) -> Iterator[str]:

@@ -99,6 +99,7 @@ def with_resets(impact: Impact, context: ChangeContext) -> Impact:
         unknowns = tuple(find_unknowns(context.snapshots, context.ring, stack, transition, context.killed))
     return replace(
         impact,
+        quorum=replace(impact.quorum, is_assumed=context.ring is not None and context.ring.is_quorum_unread),
         layers=stack.layers,
         resets=resets,
         resets_all=covers_all_nodes(resets, involved),
