@@ -132,7 +132,7 @@ class Doctor(Operations):
                 self.local.refresh_if_changed()
                 case, found = await self.examiner.examine(await self.shells.opening())
                 after = found.findings
-                self.examiner.conclude(case, found)
+                await self.examiner.conclude(case, found)
                 remaining = still_present(fixed, after)
                 if continues and not remaining:
                     return
@@ -146,7 +146,7 @@ class Doctor(Operations):
             if remaining:
                 what = f"The fix ran, but the problem remains: {remaining[0].what}"
                 record_failed_fix(self.directory, unsolved(fixed, after), what)
-                self.examiner.conclude(case, found)
+                await self.examiner.conclude(case, found)
             elif problems:
                 what = f"The fix ran, but the cluster is not healthy: {problems[0].what}"
             else:

@@ -11,12 +11,12 @@ from functools import partial
 from corotui.changes.config.baseline import read_baseline
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
-from corotui.cluster.finding import PEERS_NOT_CHECKED, Finding, Severity
+from corotui.cluster.finding import PEERS_NOT_CHECKED, Severity
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.assess.network_probe import with_probe
-from corotui.diagnosis.doctor.case import Case, advise, assess
+from corotui.diagnosis.doctor.case import Case, OwnRecords
 from corotui.diagnosis.doctor.checks.dead_nodes import pacemaker_names
+from corotui.diagnosis.doctor.diagnose import diagnose, preliminary_findings
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
@@ -34,7 +34,7 @@ from corotui.monitor.stability.model import RECENT
 from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.declarations import forget_declarations, read_declarations
-from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, without_failed_fixes
+from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes
 from corotui.workflow.incidents import with_diagnoses
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.operations import Operations
@@ -109,25 +109,26 @@ class Examiner(Operations):
         finally:
             reading.cancel()
             await asyncio.gather(reading, return_exceptions=True)
-        return self.conclude(case, early)
+        return await self.conclude(case, early)
 
     async def examine(self, shells: Shells) -> tuple[Case, Diagnosis]:
         """Query only the nodes. Pass the result to `conclude`, which uses the logs of the last search."""
-        return await self._examine(shells, on_early=lambda: None)
+        case, early = await self._examine(shells, on_early=lambda: None)
+        assessment = await asyncio.to_thread(diagnose, case)
+        return case, replace(early, findings=assessment.findings)
 
-    def conclude(self, case: Case, early: Diagnosis) -> Diagnosis:
+    async def conclude(self, case: Case, early: Diagnosis) -> Diagnosis:
         """Show and return the diagnosis with what the logs add to it, and without the fixes that have failed."""
-        findings = assess(replace(case, incidents=self.logs.incidents, changes=self.logs.changes))
-        forget_solved(self.directory, findings, [node.name for node in early.evidence if not node.reachable])
-        if case.context is not None:
-            names = pacemaker_names(case.context)
-            forget_declarations(self.directory, [names[node.name] for node in case.context.nodes if node.reachable])
+        case = replace(case, incidents=self.logs.incidents, changes=self.logs.changes, unread_logs=self._unread_nodes)
         if not self.offers_failed_fixes:
-            offset = max((node.clock_offset for node in early.evidence), default=0.0)
-            failures = read_failed_fixes(self.directory)
-            findings = without_failed_fixes(findings, failures, self.logs.changes, offset, self._unread_nodes)
-        health, guidance = advise(case, findings)
-        diagnosis = replace(early, findings=findings, is_complete=True, health=health, guidance=guidance)
+            case = replace(case, failed_fixes=read_failed_fixes(self.directory))
+        assessment = await asyncio.to_thread(diagnose, case)
+        nodes = case.context.nodes
+        forget_solved(self.directory, assessment.with_failed_fixes, [node.name for node in nodes if not node.reachable])
+        names = pacemaker_names(case.context)
+        forget_declarations(self.directory, [names[node.name] for node in nodes if node.reachable])
+        diagnosis = replace(early, findings=assessment.findings, health=assessment.health, guidance=assessment.guidance)
+        diagnosis = replace(diagnosis, is_complete=True)
         self.show(diagnosis)
         return diagnosis
 
@@ -137,12 +138,12 @@ class Examiner(Operations):
 
         log = GapLog()
 
-        def assessed(found: Examination) -> tuple[Case, Diagnosis]:
-            case = self._case(found)
-            return case, replace(began, findings=assess(case), evidence=found.nodes, conf=found.conf, gaps=log.gaps)
+        def preliminary(found: Examination, records: OwnRecords) -> Diagnosis:
+            findings = preliminary_findings(found.findings, records)
+            return replace(began, findings=findings, evidence=found.nodes, conf=found.conf, gaps=log.gaps)
 
         def show_early(found: Examination) -> None:
-            _, diagnosis = assessed(found)
+            diagnosis = preliminary(found, self._read_records(found))
             self.show(diagnosis)
             if found.findings and diagnosis.findings:
                 self._report_preliminary(diagnosis.findings[0].what)
@@ -164,22 +165,24 @@ class Examiner(Operations):
             on_gathered=on_early,
         )
         with noting_gaps(log):
-            return assessed(await examination)
+            found = await examination
+        assert found.case is not None
+        records = self._read_records(found)
+        return replace(found.case, now=time.time(), records=records), preliminary(found, records)
 
     async def _query_qnetd(self, host: str, cluster_name: str) -> QnetdReport:
         if not self.may_log_in:
             return QnetdReport(host, "an automatic diagnosis does not log in; run `corotui doctor`")
         return await examine_qnetd(self.directory, self.state.cluster, host, cluster_name)
 
-    def _case(self, found: Examination) -> Case:
-        """Return the examination with what the cluster directory and a recent network probe add."""
-        probe = self.state.probe
-        findings: tuple[Finding, ...] = found.findings
-        if probe is not None:
-            findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
+    def _read_records(self, found: Examination) -> OwnRecords:
         known = [node.view.changes for node in found.nodes]
-        findings = (*findings, *damage_findings(known), *missed_change_findings(self.directory))
-        return Case(findings, found.context, time.time(), tuple(find_unfinished(self.directory, known)))
+        warnings = (*damage_findings(known), *missed_change_findings(self.directory))
+        records = OwnRecords(tuple(find_unfinished(self.directory, known)), warnings)
+        probe = self.state.probe
+        if probe is None:
+            return records
+        return replace(records, probed=probe.findings, probe_age=time.monotonic() - probe.at)
 
     def _report_preliminary(self, what: str) -> None:
         if what != self._preliminary:

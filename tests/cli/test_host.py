@@ -19,6 +19,7 @@ from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.unsaved import UnsavedWorkflow
 from tests.support.command_line import CommandLine
 from tests.support.discovery import answering, fake_network, nodelist_conf
+from tests.support.fake_dependencies import use
 from tests.support.states import facts
 
 CONF = nodelist_conf(("node1", "10.77.0.1"), ("node2", "10.77.0.2"))
@@ -45,7 +46,7 @@ def seeds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Node]:
         raise NodeUnreachableError("no login", node=name, stage="authenticate")
 
     fake_network(monkeypatch, query, names=dict.fromkeys(("node1", "web", "db", *DOWN), "192.0.2.1"))
-    monkeypatch.setattr("corotui.workflow.examiner.examine", examine)
+    use(examine=examine)
     monkeypatch.setattr("corotui.ssh.connections.Connections.shell", no_connection)
     monkeypatch.setattr("corotui.directory.hosts.CONF_PATH", str(tmp_path / "corosync.conf"))
     (tmp_path / "here").mkdir()

@@ -18,7 +18,7 @@ from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.overview import stale_services_time
-from corotui.diagnosis.doctor.case import with_outages
+from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
 from corotui.monitor.diagnosis_trigger import symptoms_of

@@ -21,7 +21,6 @@ from corotui.cluster.model import Cluster, Node
 from corotui.diagnosis.doctor.checks.health import unchecked_findings
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.changes.unfinished import UnfinishedChange
@@ -59,6 +58,7 @@ from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.pacemaker.values import INFINITY
 from tests.support import console_states, overviews, reviews, scrapes
 from tests.support.overviews import DB, NODES, POWER, VIP, scores
+from tests.support.recorded_evidence import findings_for
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
 from tests.support.stability import failed_link, paused, with_past
 from tests.support.states import NAMES, NOW
@@ -172,7 +172,7 @@ def doctor(ring: Ring) -> set[str]:
     nodes = [NodeEvidence(name=view.name, facts=NodeFacts(view.name, 0.0), view=view) for view in ring.nodes]
     nodes[0] = replace(nodes[0], pacemaker=ring.pacemaker, scheduler_input=ring.cib)
     context = build_context(Cluster("db", tuple(Node(name, name) for name in NAMES)), nodes, None)
-    return {finding.code for finding in diagnose(replace(context, ring=merge_views(ring.nodes, ring.expected)))}
+    return {finding.code for finding in findings_for(replace(context, ring=merge_views(ring.nodes, ring.expected)))}
 
 
 def assert_shown(ring: Ring, kind: HealthKind) -> None:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node
+from corotui.diagnosis.doctor.case import Case
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
 from corotui.setup.network.probing.observations import EndObservation, EndState, Observations, ProbePath
 from corotui.ssh.fanout import NodeResults, Shells
@@ -90,7 +94,18 @@ _replaced = pytest.MonkeyPatch()
 def use(**doubles: object) -> None:
     """Replace dependencies of every workflow with test doubles until the test ends."""
     for name, double in doubles.items():
-        _replaced.setattr(_TARGETS[name], double)
+        _replaced.setattr(_TARGETS[name], _with_case(double) if name == "examine" else double)
+
+
+def _with_case(examine: Callable[..., Awaitable[Examination]]) -> Callable[..., Awaitable[Examination]]:
+    """Let a double return only findings. They replace the results of the checks, on a cluster without evidence."""
+
+    async def examine_case(shells: Shells, **options: object) -> Examination:
+        found = await examine(shells, **options)
+        _replaced.setattr("corotui.diagnosis.doctor.diagnose.run_checks", lambda _: list(found.findings))
+        return replace(found, case=Case(build_context(options["cluster"], (), None)))
+
+    return examine_case
 
 
 def restore_dependencies() -> None:

@@ -13,9 +13,13 @@ from typing import Any
 from corotui.changes.fix.impact import scenario_of
 from corotui.cluster.finding import Finding, Remedy, Risk
 from corotui.cluster.model import Cluster, Node
+from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_QUORUM
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.errors import CommandTimeoutError, CorotuiError
+from corotui.monitor.changes.outside import Baseline
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
@@ -287,3 +291,7 @@ def assert_held_to_the_rules(remedy: Remedy) -> None:
 
 async def no_sleep(seconds: float) -> None:
     """Return immediately, because the second sample is already recorded."""
+
+
+def findings_for(context: DiagnosisContext, baseline: Baseline | None = None) -> tuple[Finding, ...]:
+    return diagnose(Case(context, baseline=baseline)).findings

@@ -1,25 +1,128 @@
-"""Runs the checks on the evidence. `assessment.py` describes the whole method. Pure."""
+"""The diagnosis of live nodes and of reports, from what was read to the next step. Pure."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
+
+from corotui.classes import dataclass
 from corotui.cluster.finding import (
     Finding,
 )
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.advise.client_impact import describe_impact
+from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
+from corotui.diagnosis.doctor.advise.health import diagnosed_ring, with_outages
+from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.advise.safe_steps import with_emergency_steps, without_unsafe_steps
-from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.assessment import assess_findings, without_redacted_fixes
 from corotui.diagnosis.doctor.assess.details import with_details
+from corotui.diagnosis.doctor.assess.explanations import with_changes
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
+from corotui.diagnosis.doctor.assess.incidents import with_incidents
+from corotui.diagnosis.doctor.assess.network_probe import with_probe
+from corotui.diagnosis.doctor.case import Case, OwnRecords
+from corotui.diagnosis.doctor.checks.data import leftover_moves
+from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.checks.table import run_checks
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
+from corotui.monitor.changes.unfinished import (
+    deferring_to_changes,
+    with_change_findings,
+    with_unfinished_findings,
+)
+from corotui.monitor.health import Health, cluster_health
 
 
-def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
-    """Return the findings as `assess_findings` orders them, with their details and their steps.
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The result for a case."""
 
-    A cause that affects several nodes produces one finding, and its symptoms are omitted. A node that is outside the
-    cluster for no known reason produces an `unknown` finding with the last lines of its log.
-    """
-    described = with_details(context, assess_findings(run_checks(context)))
-    # Findings are merged only if they are equally fixable, so the unsafe steps must be gone by then.
-    merged = assess_findings(group_by_cause(without_unsafe_steps(context, described)))
-    return tuple(with_emergency_steps(context, merged))
+    findings: tuple[Finding, ...]
+    """The most important first, each with its role and its cause. Empty if the cluster is healthy."""
+    health: Health
+    guidance: Guidance
+    with_failed_fixes: tuple[Finding, ...]
+    """The same findings, before the fixes that have failed were withdrawn."""
+
+
+def diagnose(case: Case) -> Assessment:
+    """Return the problems of a cluster, its health, and the next step. `assess/assessment.py` has the method."""
+    records = case.records or OwnRecords()
+    context, outside = _as_defined_on_nodes(case)
+
+    # Find the faults. The first linking drops the symptoms, so that only their causes are described.
+    findings: Sequence[Finding] = run_checks(context)
+    findings = assess_findings(findings)
+    findings = with_details(context, findings)
+
+    # Report each fault once. Findings are merged only if they are equally fixable.
+    findings = without_unsafe_steps(context, findings)
+    findings = group_by_cause(findings)
+    findings = _with_outside_changes(findings, outside, case)
+
+    # Add what the records and the logs show, and link everything.
+    findings = _with_records(findings, records)
+    if case.records is not None and not records.unfinished:  # the constraint of an unfinished move is not left over
+        findings = (*findings, *leftover_moves(case.context))
+    findings = with_changes(case.context, findings, case.changes)
+    findings = (*fencing_loops(case.context, case.incidents, case.now), *findings)
+    findings = with_incidents(findings, case.incidents, case.now)
+    findings = with_change_findings(findings, records.unfinished)
+    findings = assess_findings(findings)
+
+    # Decide which steps are offered, and choose one.
+    findings = with_emergency_steps(context, findings)
+    findings = deferring_to_changes(findings, records.unfinished)
+    with_failed_fixes = tuple(map(without_redacted_fixes, findings))
+    findings = _without_failed_fixes(with_failed_fixes, case)
+    ring = diagnosed_ring(case.context, records.unfinished)
+    health = with_outages(cluster_health(ring), findings)
+    guidance = guide(case.context, findings, health)
+    if any(finding.role is Role.PROBLEM for finding in findings):
+        has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
+        clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
+        guidance = replace(guidance, clients=clients)
+    return Assessment(tuple(findings), health, guidance, with_failed_fixes)
+
+
+def preliminary_findings(findings: Sequence[Finding], records: OwnRecords) -> tuple[Finding, ...]:
+    """Return what is shown while the nodes or their logs are still being read. It has no next step."""
+    findings = _with_records(findings, records)
+    findings = with_unfinished_findings(findings, records.unfinished)
+    return tuple(assess_findings(findings))
+
+
+def _as_defined_on_nodes(case: Case) -> tuple[DiagnosisContext, OutsideChanges]:
+    """If another tool has added or removed nodes, the checks see the cluster as the nodes define it."""
+    context = case.context
+    if case.baseline is None:
+        return context, OutsideChanges()
+    files = {node.name: node.conf for node in context.nodes if node.conf is not None}
+    usable = {name: data for name, data in files.items() if not context.summaries[name].is_package_sample}
+    on_nodes = prevailing(usable, context.ring.members)
+    outside = find_outside_changes(Nodelist.of(on_nodes), case.baseline)
+    if not outside:
+        return context, outside
+    retired = outside.retired(context.cluster.nodes)
+    cluster = replace(context.cluster, nodes=tuple(node for node in context.cluster.nodes if node.name not in retired))
+    nodes = [node for node in context.nodes if node.name not in retired]
+    return build_context(cluster, nodes, on_nodes), outside
+
+
+def _with_outside_changes(findings: Sequence[Finding], outside: OutsideChanges, case: Case) -> Sequence[Finding]:
+    if not outside:
+        return findings
+    retired = outside.retired(case.context.cluster.nodes)
+    return (outside.finding(), *(finding for finding in findings if not outside.explains(finding, retired)))
+
+
+def _with_records(findings: Sequence[Finding], records: OwnRecords) -> Sequence[Finding]:
+    return (*with_probe(findings, records.probed, records.probe_age), *records.warnings)
+
+
+def _without_failed_fixes(findings: Sequence[Finding], case: Case) -> Sequence[Finding]:
+    offset = max((node.clock_offset for node in case.context.nodes), default=0.0)
+    return without_failed_fixes(findings, case.failed_fixes, case.changes, offset, case.now, case.unread_logs)

@@ -20,8 +20,8 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.assess.explanations import subjects
+from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.checks.data import problems_in
 from corotui.diagnosis.doctor.checks.dead_nodes import awaited_nodes, pacemaker_names
 from corotui.diagnosis.doctor.checks.latency import has_high_average
@@ -38,7 +38,7 @@ from corotui.diagnosis.doctor.collect.pacemaker import with_pacemaker_evidence
 from corotui.diagnosis.doctor.collect.survey import survey
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.errors import CorotuiError
-from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes, prevailing
+from corotui.monitor.changes.outside import Baseline
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import RingEvent
 from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
@@ -81,8 +81,8 @@ class Examination:
     """The evidence that the findings are based on."""
     conf: bytes | None = None
     """The corosync.conf that the nodes were compared with."""
-    context: DiagnosisContext | None = None
-    """The comparison of the evidence. None in a preliminary result."""
+    case: Case | None = None
+    """What the nodes alone show. None in a preliminary result."""
 
 
 def _ignore(_: Examination) -> None:
@@ -129,6 +129,11 @@ async def examine(
     runs_agents = agents is Agents.ALL
     power_limit = None if agents is Agents.NONE else _POWER_LIMIT
 
+    def case_of(context: DiagnosisContext) -> Case:
+        # A removed node has only its own old file, and there is no directory that could be out of date.
+        has_removed = any(node.reachable and is_removed(context, node) for node in context.nodes)
+        return Case(context, baseline=None if is_conf_from_node and has_removed else baseline)
+
     async def evaluate(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         """Diagnose in a worker thread, because a large cluster would block the event loop."""
         wanted = conf
@@ -137,10 +142,8 @@ async def examine(
         context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional, stored)
         if not all(node.reachable for node in nodes):
             context = replace(context, history=await asyncio.to_thread(read_history), declared=declared or {})
-        # A removed node has only its own old file, and there is no directory that could be out of date.
-        has_removed = any(node.reachable and is_removed(context, node) for node in nodes)
-        known = None if is_conf_from_node and has_removed else baseline
-        return context, await asyncio.to_thread(diagnose_against, context, known)
+        assessment = await asyncio.to_thread(diagnose, case_of(context))
+        return context, assessment.findings
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
         return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
@@ -180,7 +183,7 @@ async def examine(
         if open_cases:
             early(Examination(_summarize_pending(findings, context.nodes), context.nodes))
             context, findings = await evaluate(await survey(shells, context.nodes, open_cases))
-        return Examination(findings, context.nodes, context.conf, context)
+        return Examination(findings, context.nodes, context.conf, case_of(context))
 
     async def report_partial(nodes: tuple[NodeEvidence, ...]) -> None:
         found = await conclude(nodes)
@@ -307,22 +310,6 @@ async def _with_qnetd(context: DiagnosisContext, device: QdeviceReport, query: Q
     sent_name = device.status.cluster_name if device.status else ""
     report = await query(device.host, sent_name or context.reference_summary.cluster_name or "")
     return [replace(node, qnetd=report) if node.name == device.node else node for node in context.nodes]
-
-
-def diagnose_against(context: DiagnosisContext, baseline: Baseline | None) -> tuple[Finding, ...]:
-    """Return the findings, taking into account the nodes that another tool has added or removed. Pure."""
-    files = {node.name: node.conf for node in context.nodes if node.conf is not None}
-    usable = {name: data for name, data in files.items() if not context.summaries[name].is_package_sample}
-    on_nodes = prevailing(usable, context.ring.members)
-    changes = find_outside_changes(Nodelist.of(on_nodes), baseline) if baseline is not None else None
-    if not changes:
-        return diagnose(context)
-    retired = changes.retired(context.cluster.nodes)
-    cluster = replace(context.cluster, nodes=tuple(node for node in context.cluster.nodes if node.name not in retired))
-    nodes = [node for node in context.nodes if node.name not in retired]
-    findings = diagnose(build_context(cluster, nodes, on_nodes))
-    others = (finding for finding in findings if not changes.explains(finding, retired))
-    return tuple(assess_findings((changes.finding(), *others)))
 
 
 def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -13,7 +13,6 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.case import advise, assess
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
@@ -119,10 +118,8 @@ def _opened(path: str, stack: ExitStack) -> BufferedReader | None:
 def _from_report(file: BufferedReader, path: str) -> FileDiagnosis:
     bundle = read_document(file.read(MAX_BYTES + 1), path)
     title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {format_datetime(bundle.made_at)}"
-    case = bundle.case()
-    findings = assess(case)
-    _, guidance = advise(case, findings)
-    return FileDiagnosis(title, findings, "the report", live_guidance=guidance)
+    assessment = bundle.diagnose()
+    return FileDiagnosis(title, assessment.findings, "the report", live_guidance=assessment.guidance)
 
 
 def _in_memory(pipe: BufferedReader, path: str) -> BufferedReader:

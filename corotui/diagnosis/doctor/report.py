@@ -20,10 +20,10 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, with_ef
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
-from corotui.diagnosis.doctor.case import Case, assess
+from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.diagnose import diagnose
+from corotui.diagnosis.doctor.diagnose import Assessment, diagnose
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LoggedChange
 from corotui.diagnosis.incidents.text import headline, summary
 from corotui.diagnosis.review.model import Review
@@ -72,14 +72,10 @@ class Bundle:
     review: Review | None = None
     """The resilience review, or None if it failed. A report stores it for people, and corotui does not read it back."""
 
-    def case(self) -> Case:
+    def diagnose(self) -> Assessment:
         """Check the stored evidence with the checks of the current corotui version."""
         context = build_context(self.cluster, self.nodes, self.conf)
-        return Case(diagnose(context), context, self.made_at, incidents=self.incidents, changes=self.changes)
-
-    def diagnose(self) -> tuple[Finding, ...]:
-        """Return the assessed findings of `case`."""
-        return assess(self.case())
+        return diagnose(Case(context, self.made_at, incidents=self.incidents, changes=self.changes))
 
 
 FORMAT = 1

@@ -151,15 +151,25 @@ class UnfinishedChange:
 
 def with_unfinished_findings(findings: Sequence[Finding], changes: Sequence[UnfinishedChange]) -> tuple[Finding, ...]:
     """Return the findings with those of the changes after the errors, and without fixes that would disturb a change."""
+    return with_change_findings(deferring_to_changes(findings, changes), changes)
+
+
+def with_change_findings(findings: Sequence[Finding], changes: Sequence[UnfinishedChange]) -> tuple[Finding, ...]:
+    """Return the findings with those of the changes after the errors."""
+    held = {node for change in changes for node in change.held_nodes}
+    position = 0
+    for number, finding in enumerate(findings, 1):
+        if finding.severity is Severity.ERROR and finding.node not in held:  # the change is why a held node is down
+            position = number
+    return (*findings[:position], *(change.finding for change in changes), *findings[position:])
+
+
+def deferring_to_changes(findings: Sequence[Finding], changes: Sequence[UnfinishedChange]) -> list[Finding]:
+    """Return the findings without the fixes that would disturb a change."""
     adjusted = list(findings)
     for change in changes:
         adjusted = [_deferring_to(change, finding) for finding in adjusted]
-    held = {node for change in changes for node in change.held_nodes}
-    position = 0
-    for number, finding in enumerate(adjusted, 1):
-        if finding.severity is Severity.ERROR and finding.node not in held:  # the change is why a held node is down
-            position = number
-    return (*adjusted[:position], *(change.finding for change in changes), *adjusted[position:])
+    return adjusted
 
 
 def _deferring_to(change: UnfinishedChange, finding: Finding) -> Finding:

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 import corotui
 from corotui.cluster.finding import Finding, Remedy, Severity, with_effects_folded
+from corotui.cluster.finding_codes import code_rows
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.collect.gather import gather, sample_again
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.doctor.parts import _PARTS
 from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
 from corotui.monitor.health import cluster_health
 from corotui.ssh.fanout import Shells
@@ -114,7 +114,7 @@ def test_effect_is_folded_into_its_cause_unless_the_operator_must_act_on_it() ->
 ANY_FINDING = st.builds(
     lambda make, code, node, is_dormant: make(code, node, is_dormant=is_dormant and make is warning),
     st.sampled_from([error, warning]),
-    st.sampled_from(sorted(_PARTS)),
+    st.sampled_from([code for code, row in code_rows().items() if row.part is not Part.OTHER]),
     st.sampled_from(["a", "b", None]),
     st.booleans(),
 )
@@ -130,10 +130,10 @@ def test_no_error_is_lost_and_each_effect_has_a_listed_problem(found: list[Findi
     assert set(assess_findings(assessed)) == set(assessed)
 
 
-def test_each_code_with_a_part_is_in_the_manual() -> None:
+def test_each_code_with_a_row_is_in_the_manual() -> None:
     manual = (Path(corotui.__file__).parent / "guide" / "codes.md").read_text()
     listed = set(re.findall(r"`([a-z-]+)`", manual))
-    assert set(_PARTS) <= listed | {f"conf-{code}" for code in listed}
+    assert set(code_rows()) <= listed
 
 
 async def test_name_that_corosync_does_not_use_is_only_a_risk_while_a_node_is_down(nodes) -> None:
@@ -147,7 +147,7 @@ async def test_name_that_corosync_does_not_use_is_only_a_risk_while_a_node_is_do
 
 @pytest.mark.parametrize(("role", "is_offered"), [(Role.PROBLEM, False), (Role.PAST, True)])
 async def test_risk_is_not_the_next_step_while_there_is_a_problem(nodes, role: Role, is_offered: bool) -> None:
-    context = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)).context
+    context = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)).case.context
     risk = warning("authkey-readable", "node1", remedies=(Remedy("fix", "node1", ("true",)),), role=Role.RISK)
     step = guide(context, [warning("link-flaps", role=role), risk], cluster_health(context.ring))
     assert (step.finding is not None) == is_offered

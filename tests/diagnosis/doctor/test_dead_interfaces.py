@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cluster.finding import Finding, NewAddress, RollOut, Severity
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.case import Case, advise
+from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import NodeUnreachableError
 from corotui.ssh.fanout import Shells
@@ -112,7 +112,7 @@ async def test_other_network_is_an_uncertain_choice_and_never_the_next_step(node
     for node in nodes.values():
         del node.facts["links"]
     result = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
-    _, guidance = advise(Case(result.findings, result.context, 0.0), result.findings)
+    guidance = diagnose(result.case).guidance
     assert (guidance.finding.code, guidance.is_automatic) == ("no-carrier", False)
     (choice,) = [finding for finding in result.findings if finding.chosen_remedies]
     assert (choice.code, choice.severity, choice.certain) == ("other-addresses", Severity.INFO, False)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import COMPARED, Finding, PacemakerChange, Remedy, Severity
+from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
 from corotui.diagnosis.doctor.assess.explanations import with_changes
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.survey import with_survey
@@ -22,13 +23,7 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.workflow.failed_fixes import (
-    forget_solved,
-    read_failed_fixes,
-    record_failed_fix,
-    record_failed_rollout,
-    without_failed_fixes,
-)
+from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, record_failed_rollout
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import (
     CLUSTER,
@@ -165,7 +160,7 @@ async def test_only_the_file_that_a_running_daemon_complains_about_is_related(pa
     found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
     event = LogEvent(LogKind.FILE_CHANGED, LogLine(0.0, "node2", "", ""))
     change = LoggedChange(LoggedChangeKind.FILE, "node2", found.nodes[0].now - 1200, subject=path, evidence=(event,))
-    first = with_changes(found.context, found.findings, [change])[0]
+    first = with_changes(found.case.context, found.findings, [change])[0]
     assert first.code == "pacemaker-not-joined"
     assert (path in first.why) == is_related
 
@@ -178,14 +173,14 @@ def test_failed_fix_is_withdrawn_until_something_changes(tmp_path: Path) -> None
     directory = Directory.create(tmp_path / "db", "db")
     record_failed_fix(directory, [STOPPED], "The start failed.")
     failures = read_failed_fixes(directory)
-    [withdrawn] = without_failed_fixes([STOPPED], failures, (), 0.0)
+    [withdrawn] = without_failed_fixes([STOPPED], failures, (), 0.0, time.time())
     assert withdrawn.chosen_remedies == ()
     assert "The start failed." in withdrawn.remedies[0].manual
     event = LogEvent(LogKind.FILE_CHANGED, LogLine(0.0, "a", "", ""))
     correction = LoggedChange(LoggedChangeKind.FILE, "a", time.time() + 5, evidence=(event,))
-    assert without_failed_fixes([STOPPED], failures, [correction], 0.0) == (STOPPED,)
+    assert without_failed_fixes([STOPPED], failures, [correction], 0.0, time.time()) == (STOPPED,)
     other = replace(STOPPED, node="b", remedies=(Remedy("start corosync on b", "b", starts_corosync=True),))
-    assert without_failed_fixes([other], failures, (), 0.0) == (other,)
+    assert without_failed_fixes([other], failures, (), 0.0, time.time()) == (other,)
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b"[1]", b'[{"title": 1}]', b"\xff"])
@@ -201,7 +196,7 @@ def test_failed_start_of_pacemaker_withdraws_only_that_step(tmp_path: Path) -> N
     record_failed_rollout(directory, [STOPPED], outcome)
     start = Remedy("start Pacemaker on a and enable it", "a", pacemaker_change=PacemakerChange.START)
     pacemaker = replace(STOPPED, code="pacemaker-stopped", remedies=(start,))
-    offered, withdrawn = without_failed_fixes([STOPPED, pacemaker], read_failed_fixes(directory), (), 0.0)
+    offered, withdrawn = without_failed_fixes([STOPPED, pacemaker], read_failed_fixes(directory), (), 0.0, time.time())
     assert offered == STOPPED
     assert withdrawn.chosen_remedies == ()
     assert "no site.env" in withdrawn.remedies[0].manual
@@ -231,7 +226,7 @@ def test_failed_fix_expires_sooner_if_corrections_cannot_be_seen(
     record_failed_fix(directory, [STOPPED], "The start failed.")
     [failure] = read_failed_fixes(directory)
     earlier = [replace(failure, at=failure.at - 480)]
-    assert without_failed_fixes([STOPPED], earlier, (), 0.0, unread=("b",)) != (STOPPED,)
-    assert without_failed_fixes([STOPPED], earlier, (), 0.0, unread=("a",)) == (STOPPED,)
+    assert without_failed_fixes([STOPPED], earlier, (), 0.0, time.time(), unread=("b",)) != (STOPPED,)
+    assert without_failed_fixes([STOPPED], earlier, (), 0.0, time.time(), unread=("a",)) == (STOPPED,)
     monkeypatch.setattr(time, "time", lambda: failure.at + 3601)
     assert read_failed_fixes(directory) == []

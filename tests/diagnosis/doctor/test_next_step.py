@@ -109,8 +109,8 @@ class Scene:
             for remedy in finding.remedies:
                 assert_held_to_the_rules(remedy)
         state = next(node.pacemaker for node in self.found.nodes if node.pacemaker)
-        health = cluster_health(with_pacemaker(self.found.context.ring, state))
-        return guide(self.found.context, self.found.findings, health)
+        health = cluster_health(with_pacemaker(self.found.case.context.ring, state))
+        return guide(self.found.case.context, self.found.findings, health)
 
     @property
     def fixes(self) -> list[Remedy]:
@@ -389,12 +389,12 @@ async def test_repeated_fencing_for_a_resource_is_a_loop(scene: Scene, ages, rea
         SimpleNamespace(target="node1", outcome=FenceOutcome.SUCCEEDED, at=9000 - age, reason=reason) for age in ages
     ]
     incident = SimpleNamespace(kind=IncidentKind.FENCED, nodes=("node1",), fencings=fencings, promotions=())
-    loops = list(fencing_loops(scene.found.context, [incident], 9000))
+    loops = list(fencing_loops(scene.found.case.context, [incident], 9000))
     holds = scenario_of([remedy for loop in loops for remedy in loop.chosen_remedies]).adds_holds
     assert holds == ((RepairHold("pgsql-clone", "node1"),) if is_loop else ())
     assert all(loop.remedies[0].node != "node1" for loop in loops)
     power_cut = SimpleNamespace(kind=IncidentKind.UNEXPECTED_REBOOT, nodes=("node1",), start=8990, fencings=())
-    assert not list(fencing_loops(scene.found.context, [incident, power_cut], 9000))
+    assert not list(fencing_loops(scene.found.case.context, [incident, power_cut], 9000))
 
 
 @pytest.mark.parametrize(
@@ -447,13 +447,13 @@ async def test_first_promotion_is_awaited_after_a_start(scene: Scene, age: int, 
     scene.recording["cib"] = scene.recording["cib"].replace("master-pgsql", "other")
     await scene.guidance()
     nodes = []
-    for node in scene.found.context.nodes:
+    for node in scene.found.case.context.nodes:
         if state := node.pacemaker:
             started = dict.fromkeys(scene.nodes, state.taken_at - age)
             resources = tuple(replace(item, changes=started) for item in state.resources)
             node = replace(node, pacemaker=replace(state, resources=resources))
         nodes.append(node)
-    context = replace(scene.found.context, nodes=tuple(nodes))
+    context = replace(scene.found.case.context, nodes=tuple(nodes))
     step = guide(context, scene.found.findings, cluster_health(context.ring))
     assert bool(step.awaited) == is_awaited
 
@@ -523,7 +523,7 @@ def test_error_is_looked_for_on_the_node_whose_failure_only_the_cib_has() -> Non
 async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_has_noticed(scene: Scene) -> None:
     await scene.guidance()
     ring = with_pacemaker(
-        scene.found.context.ring, next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
+        scene.found.case.context.ring, next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
     )
     (primary,) = [node for service in ring.services for node in service.main.promoted]
     health = Health(())
@@ -538,7 +538,7 @@ async def test_primary_without_a_standby_is_not_just_called_running(scene: Scene
         scene.stop_instance(name)
     await scene.guidance()
     state = next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
-    ring = with_pacemaker(scene.found.context.ring, state)
+    ring = with_pacemaker(scene.found.case.context.ring, state)
     assert "no standby" in describe_impact(ring, Health(()), has_pacemaker=True, has_outage=False)
 
 

@@ -11,14 +11,21 @@ from corotui.cluster.finding import Finding, RollOut, Severity
 from corotui.diagnosis.doctor.checks.shared.remedies import CORRECT_SHARED_CONF
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.changes.outside import Baseline, Nodelist
 from corotui.monitor.proxmox.pmxcfs import CHOOSE_DATABASE
 from corotui.ssh.fanout import Shells
 from tests.support.pmxcfs_outputs import FROZEN, NO_CLUSTER, SHARED, STOPPED, mounted
-from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, findings, no_sleep, remove_from_ring
+from tests.support.recorded_evidence import (
+    CLUSTER,
+    RecordedNode,
+    conf_of,
+    findings,
+    findings_for,
+    no_sleep,
+    remove_from_ring,
+)
 
 Nodes = dict[str, RecordedNode]
 
@@ -218,10 +225,10 @@ async def test_stopping_a_side_is_no_advice_for_a_split_etc_pve(nodes: Nodes, is
     if is_proxmox:
         set_pmxcfs(nodes, mounted(), mounted())
     split = []
-    for view in (await examine(Shells(nodes), cluster=CLUSTER, conf=None, sleep=no_sleep)).context.ring.nodes:
+    for view in (await examine(Shells(nodes), cluster=CLUSTER, conf=None, sleep=no_sleep)).case.context.ring.nodes:
         members = ("node3",) if view.name == "node3" else ("node1", "node2")
         split.append(NodeEvidence(view.name, replace(view, members=members, ring_id=members[0])))
-    found = diagnose(build_context(CLUSTER, split, None))
+    found = findings_for(build_context(CLUSTER, split, None))
     assert found[0].code == "split-brain"
     assert (found[0].remedies == (CHOOSE_DATABASE,)) is is_proxmox
 

@@ -184,7 +184,7 @@ async def test_report_keeps_the_state_of_the_host(nodes: Nodes) -> None:
     set_device(nodes, "database")
     found = await examined(nodes, host_of("database"))
     document = write_document(Bundle(CLUSTER, found.nodes, found.conf), found.findings)
-    assert read_document(document.encode(), "report").diagnose() == found.findings
+    assert read_document(document.encode(), "report").diagnose().findings == found.findings
 
 
 def test_login_of_the_last_qdevice_add_is_found(tmp_path: Path) -> None:

@@ -14,11 +14,18 @@ from corotui.diagnosis.doctor.assess.network_probe import with_probe
 from corotui.diagnosis.doctor.checks import general_checks
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.model import LinkView, NodeView
 from tests.support.doctor_assertions import costs_quorum, in_order, nodes_in, numbers_in
-from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring, with_two_links
+from tests.support.recorded_evidence import (
+    RecordedNode,
+    conf_of,
+    cut_off,
+    findings,
+    findings_for,
+    remove_from_ring,
+    with_two_links,
+)
 
 Nodes = dict[str, RecordedNode]
 
@@ -772,7 +779,7 @@ def _node(name: str, parts: tuple[str, ...]) -> NodeEvidence:
 
 
 def test_network_split_is_one_finding() -> None:
-    errors = [result for result in diagnose(split("12", "34")) if result.severity is Severity.ERROR]
+    errors = [result for result in findings_for(split("12", "34")) if result.severity is Severity.ERROR]
     [found] = [result for result in errors if result.code == "silent-drop"]
     assert (found.node, nodes_in(found.what)[:4]) == (None, list(NAMES))
     assert "unknown" not in [result.code for result in errors]
@@ -780,7 +787,7 @@ def test_network_split_is_one_finding() -> None:
 
 def test_unrelated_blocked_pairs_are_separate_findings() -> None:
     """node1 reaches all other nodes, and node4 reaches only node1."""
-    found = [result.place for result in diagnose(split("123", "14")) if result.code == "silent-drop"]
+    found = [result.place for result in findings_for(split("123", "14")) if result.code == "silent-drop"]
     assert found == ["node2-node4", "node3-node4"]
 
 
@@ -792,7 +799,7 @@ def test_stop_command_suggested_for_split_brain_lists_all_nodes_of_the_partition
     nodes = [
         NodeEvidence(view.name, replace(view, members=sides[view.name], ring_id=sides[view.name][0])) for view in views
     ]
-    found = diagnose(build_context(Cluster("ring", tuple(Node(name, name) for name in names)), nodes, None))
+    found = findings_for(build_context(Cluster("ring", tuple(Node(name, name) for name in names)), nodes, None))
     assert found[0].code == "split-brain"
     assert in_order(found[0].remedies[0].manual, f"`corotui stop {' '.join(names[:9])}`", "`corotui stop n09 n10 n11`")
 

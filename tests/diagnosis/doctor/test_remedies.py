@@ -10,13 +10,20 @@ from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Risk, RollOu
 from corotui.diagnosis.doctor.checks.shared.remedies import with_related_fixes
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.collect.gather import gather
-from corotui.diagnosis.doctor.examine import diagnose_against
 from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.changes.outside import Baseline, Nodelist
 from corotui.ssh.fanout import Shells
 from tests.support.doctor_assertions import in_order, numbers_in
 from tests.support.package_conf import PACKAGE_CONF
-from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, findings, remove_from_ring
+from tests.support.recorded_evidence import (
+    CLUSTER,
+    RecordedNode,
+    conf_of,
+    cut_off,
+    findings,
+    findings_for,
+    remove_from_ring,
+)
 
 Nodes = dict[str, RecordedNode]
 
@@ -402,10 +409,8 @@ async def test_node_that_another_tool_removed_gets_no_key_and_is_not_started(nod
         corosync = replace(retired.facts.corosync, conf=None, conf_file=None, authkey=None)
         retired = replace(retired, facts=replace(retired.facts, corosync=corosync))
         context = build_context(context.cluster, (*context.nodes[:2], retired), ours)
-        assert [finding.code for finding in diagnose_against(context, None) if finding.node == "node3"] == [
-            "not-a-member"
-        ]
-    found = diagnose_against(context, Baseline(Nodelist.of(ours), Nodelist.of(ours)))
+        assert [finding.code for finding in findings_for(context, None) if finding.node == "node3"] == ["not-a-member"]
+    found = findings_for(context, Baseline(Nodelist.of(ours), Nodelist.of(ours)))
     assert found[0].code == "changed-on-nodes"
     assert not any(remedy.node == "node3" for finding in found for remedy in finding.remedies)
 
@@ -419,5 +424,5 @@ async def test_pacemaker_must_start_at_boot_only_if_it_does_on_peers(
         replace(node, facts=replace(node.facts, pacemaker_enabled=state))
         for node, state in zip(context.nodes, (peers, peers, "disabled"), strict=True)
     ]
-    found = diagnose_against(build_context(context.cluster, evidence, context.conf), None)
+    found = findings_for(build_context(context.cluster, evidence, context.conf), None)
     assert codes(found) == [("pacemaker-not-enabled", name) for name in expected]

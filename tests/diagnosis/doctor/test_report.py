@@ -75,7 +75,7 @@ async def test_stored_report_gives_same_findings(form: str, fault: str, nodes: N
     bundle, findings = await bundle_of(nodes)
     text = write_document(bundle, findings) if form == "json" else render_page(bundle, findings)
     read = read_document(text.encode(), "x")
-    assert read.diagnose() == findings
+    assert read.diagnose().findings == findings
     assert (read.cluster.name, read.conf, read.history) == (CLUSTER.name, bundle.conf, bundle.history)
     assert bool(findings) == (fault != "none")
 
@@ -88,7 +88,7 @@ async def test_report_includes_the_review_and_can_still_be_diagnosed(nodes: Node
     assert json.loads(write_document(bundle, findings))["review"] == bundle.review.to_json()
     assert "&lt;script&gt;db" in page
     assert "<script>db" not in page
-    assert read_document(page.encode(), "report.html").diagnose() == findings
+    assert read_document(page.encode(), "report.html").diagnose().findings == findings
 
 
 async def test_pid_of_another_process_named_corosync_is_recovered_from_an_older_report(nodes: Nodes) -> None:

@@ -19,7 +19,6 @@ from corotui.diagnosis.doctor.collect import gather
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.gather import is_forming
-from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.expected import expected_ring
@@ -37,6 +36,7 @@ from tests.support.recorded_evidence import (
     conf_of,
     cut_off,
     findings,
+    findings_for,
     no_sleep,
     recorded_nodes,
     remove_from_ring,
@@ -166,7 +166,7 @@ async def test_slow_daemon_is_not_reported_as_hung(cmap: str) -> None:
         replace(node, report=report, view=replace(slow.view, name=node.name)) if cmap else node for node in found
     ]
     evidence[1] = slow
-    results = diagnose(build_context(CLUSTER, evidence, conf))
+    results = findings_for(build_context(CLUSTER, evidence, conf))
     assert {finding.code for finding in results} <= {"node-slow", "tool-hung"}, results
 
 
@@ -181,7 +181,7 @@ async def test_timed_out_facts_are_not_reported_as_missing_files() -> None:
     hung = ("`packages` did not end within its time",)
     facts = replace(busy.facts, corosync=Corosync(), interfaces=(), hung=hung)
     busy = NodeEvidence("node2", make_view(report, {}), facts=facts, report=report, hung=hung)
-    found = diagnose(build_context(CLUSTER, [first, busy, last], conf))
+    found = findings_for(build_context(CLUSTER, [first, busy, last], conf))
     assert [(finding.code, finding.certain) for finding in found] == [("node-slow", False)]
 
 
@@ -190,7 +190,7 @@ def test_unparseable_cluster_state_is_reported_as_unknown() -> None:
     views = [NodeView(name=name, reachable=True, taken_at=0.0, running=True) for name in ("node1", "node2", "node3")]
     context = build_context(CLUSTER, [NodeEvidence(view.name, view) for view in views], None)
     assert not context.ring.healthy
-    assert UNEXPLAINED in [finding.code for finding in diagnose(context)]
+    assert UNEXPLAINED in [finding.code for finding in findings_for(context)]
 
 
 def codes(found: tuple[Finding, ...]) -> list[str]:
@@ -355,7 +355,7 @@ async def test_counter_reset_between_samples_is_not_packet_loss(nodes: Nodes, li
     conf, shells = conf_of(nodes["node1"]), Shells(nodes)
     first = await gather.gather(shells, cluster=CLUSTER, conf=conf)
     second = await gather.sample_again(shells, first, {}, after=4, sleep=no_sleep)
-    found = diagnose(build_context(CLUSTER, second, conf))
+    found = findings_for(build_context(CLUSTER, second, conf))
     assert codes(found) == ["settling"]
 
 
@@ -374,8 +374,8 @@ def test_cluster_is_forming_while_the_totem_gather_state_is_not_completed() -> N
 async def test_cluster_is_reported_as_forming_after_token_loss_even_if_members_are_listed(nodes: Nodes) -> None:
     conf = conf_of(nodes["node1"])
     evidence = await gather.gather(Shells(nodes), cluster=CLUSTER, conf=conf)
-    assert diagnose(build_context(CLUSTER, evidence, conf)) == ()
-    found = diagnose(build_context(CLUSTER, [replace(evidence[0], is_forming=True), *evidence[1:]], conf))
+    assert findings_for(build_context(CLUSTER, evidence, conf)) == ()
+    found = findings_for(build_context(CLUSTER, [replace(evidence[0], is_forming=True), *evidence[1:]], conf))
     assert codes(found) == ["settling"]
 
 

@@ -196,7 +196,7 @@ def _vary(value: Any, class_name: str, changes: Mapping[str, Any]) -> Any:
 def _evaluate(check: str, arguments: dict[str, Any]) -> tuple[set[str], object]:
     """Run the release's check. Return the codes that it emits, and its input as JSON."""
     if check == "doctor":
-        return _evaluate_report(arguments["context"])
+        return _evaluate_report(arguments["case"].context)
     if check == "review":
         arguments = arguments | {"other_findings": (), "acknowledged": ()}
     if check == "member plan":
@@ -215,7 +215,7 @@ def _evaluate(check: str, arguments: dict[str, Any]) -> tuple[set[str], object]:
 
 def _evaluate_report(context: Any) -> tuple[set[str], object]:
     text = write_document(Bundle(context.cluster, context.nodes, context.conf), ())
-    findings = read_document(text.encode(), "report.json").diagnose()
+    findings = read_document(text.encode(), "report.json").diagnose().findings
     return {finding.code for finding in findings}, json.loads(text)
 
 

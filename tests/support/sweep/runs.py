@@ -27,7 +27,7 @@ from corotui.cli import main as cli
 from corotui.cli.gate import Change, Gate
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding
-from corotui.diagnosis.doctor import case
+from corotui.diagnosis.doctor import diagnose
 from corotui.diagnosis.doctor.assess import assessment
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.incidents.model import Incident
@@ -132,7 +132,7 @@ def _observe_plans(patch: pytest.MonkeyPatch, run: Run) -> None:
 
 def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
     with_subjects = assessment._with_subjects
-    with_incidents = case.with_incidents
+    with_incidents = diagnose.with_incidents
 
     def note(finding: Finding) -> Finding:
         if finding.certain:
@@ -145,7 +145,7 @@ def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
         return with_incidents(findings, incidents, now)
 
     patch.setattr(assessment, "_with_subjects", note)
-    patch.setattr(case, "with_incidents", note_incidents)
+    patch.setattr(diagnose, "with_incidents", note_incidents)
 
 
 def run_command(site: Site, line: str, breakages: Mapping[str, Breakage]) -> Run:

@@ -2,8 +2,8 @@
 
 It is that of `svcs -x` on illumos, which follows unmet dependencies to their roots and reports only those.
 
-1. Each check in `diagnose.py` says what it has found. `case.py` adds what the logs show. No check sorts, or edits
-   another check's finding. One that concludes by elimination, such as `silent-drop`, skips nodes with a known cause.
+1. Each check in `checks/table.py` says what it has found. No check sorts, or edits another check's finding. One that
+   concludes by elimination, such as `silent-drop`, skips nodes with a known cause.
 2. Each finding is about a subject: a part of the cluster on some nodes. `findings.toml` has it for each code. A check
    that knows more sets `Finding.about` and `Finding.links`, and may name further subjects in `Finding.breaks`.
 3. `_DEPENDENTS` says which parts fail with each part, on the same node.
@@ -14,8 +14,8 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 6. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
    must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident.
 7. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
-8. `details.py` adds the last error and what differs. `steps.py` withholds each remedy against which there is evidence,
-   and `next_step.py` chooses among the rest.
+
+`diagnose.py` shows where the linking stands among the other steps.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
     Among equals, the earlier finding wins. More findings may be added to the result, which is then assessed again.
     With `keeps_all`, every explained finding stays as an effect.
     """
-    ranked = sorted((_with_subjects(_without_redacted_fixes(finding)) for finding in findings), key=_position)
+    ranked = sorted((_with_subjects(without_redacted_fixes(finding)) for finding in findings), key=_position)
     roots = _find_roots(ranked)
     explained: dict[int, list[Finding]] = {}
     for index, root_index in enumerate(roots):
@@ -131,7 +131,7 @@ def _share_link(first: Finding, second: Finding) -> bool:
     return not first.links or not second.links or not set(first.links).isdisjoint(second.links)
 
 
-def _without_redacted_fixes(finding: Finding) -> Finding:
+def without_redacted_fixes(finding: Finding) -> Finding:
     """Log lines are redacted when they are read. A command with such a value would act on the wrong object."""
     remedies = []
     for remedy in finding.remedies:
