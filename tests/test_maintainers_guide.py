@@ -1,4 +1,4 @@
-"""Tests that corotui/README.md matches the source tree."""
+"""Tests that the pages for developers match the source tree."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ import corotui
 from tests.support.code_structure import CHECKOUT
 
 GUIDE = (Path(corotui.__file__).parent / "README.md").read_text(encoding="utf-8")
-PATHS = sorted(set(re.findall(r"`((?:corotui|tests|console)/[\w./]*)`", GUIDE)))
+PAGES = [*(CHECKOUT / "corotui").rglob("README.md"), CHECKOUT / "tests/README.md"]
+TEXT = "".join(page.read_text(encoding="utf-8") for page in PAGES)
+PATHS = sorted(set(re.findall(r"`((?:corotui|tests|console)/[\w./]*)`", TEXT)))
 
 
 def test_every_path_in_the_guide_exists() -> None:

@@ -40,7 +40,7 @@ def test_wheel_is_complete(tmp_path: Path) -> None:
         for path in (CHECKOUT / "corotui").rglob("*")
         if path.is_file() and "__pycache__" not in path.parts
     }
-    assert package - names == {"corotui/README.md", "corotui/console/README.md", "corotui/diagnosis/doctor/README.md"}
+    assert package - names == {name for name in package if name.endswith("/README.md")}
     assert {name.partition("/")[0] for name in names - package} == {
         "corotui",
         f"corotui-{version}.data",

@@ -8,8 +8,8 @@ from sphinx.application import Sphinx
 project = "corotui"
 extensions = ["myst_parser"]
 root_doc = "corotui/guide/index"
-include_patterns = ["README.md", "CHANGELOG.md", "corotui/**.md"]
-exclude_patterns = [".*", "dist", "tests"]
+include_patterns = ["README.md", "CHANGELOG.md", "corotui/**.md", "tests/README.md"]
+exclude_patterns = [".*", "dist", "tests/*/*"]
 myst_heading_anchors = 4
 smartquotes = False  # they would turn the hyphens of a flag into a dash
 highlight_language = "text"
@@ -26,6 +26,9 @@ _PROJECT_PAGES = [
     "/corotui/README",
     "/corotui/console/README",
     "/corotui/diagnosis/doctor/README",
+    "/corotui/engine/README",
+    "/corotui/stack/README",
+    "/tests/README",
 ]
 
 
