@@ -6,13 +6,7 @@ import ast
 import re
 from pathlib import Path
 
-from tests.support.code_structure import (
-    CHECKOUT,
-    SOURCE,
-    cycles,
-    imports,
-    repeated_classes,
-)
+from tests.support.code_structure import CHECKOUT, SOURCE, cycles, imports, repeated_classes
 
 ROOT = Path(__file__).parent
 

@@ -9,12 +9,7 @@ from contextlib import suppress
 from datetime import tzinfo
 from pathlib import Path
 
-from corotui.cli.incident_output import (
-    examined_incidents,
-    print_incidents,
-    requested_times,
-    select_incident,
-)
+from corotui.cli.incident_output import examined_incidents, print_incidents, requested_times, select_incident
 from corotui.cli.output import Output
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse_index

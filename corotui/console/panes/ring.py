@@ -17,36 +17,15 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
-from corotui.console.render.layout import (
-    WIDE,
-    LazyRow,
-    Piece,
-    RenderContext,
-    Row,
-    StyledLine,
-    mark,
-    sections,
-)
+from corotui.console.render.layout import WIDE, LazyRow, Piece, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.overview import render_stability
-from corotui.console.render.ring import (
-    Run,
-    as_planned,
-    render_events,
-    render_history,
-    render_ring,
-)
+from corotui.console.render.ring import Run, as_planned, render_events, render_history, render_ring
 from corotui.console.session import Session
 from corotui.console.timeline_view import TimelineView
 from corotui.console.widgets import RowList
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
-from corotui.monitor.history.store import (
-    LinkMetrics,
-    PastRing,
-    adjacent_event,
-    load_link_metrics,
-    load_past_ring,
-)
+from corotui.monitor.history.store import LinkMetrics, PastRing, adjacent_event, load_link_metrics, load_past_ring
 from corotui.monitor.journal_stream import MergedLog
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.ready import Need

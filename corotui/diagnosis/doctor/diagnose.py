@@ -6,9 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import (
-    Finding,
-)
+from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.client_impact import describe_impact
 from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
@@ -28,11 +26,7 @@ from corotui.diagnosis.doctor.checks.table import run_checks
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
-from corotui.monitor.changes.unfinished import (
-    deferring_to_changes,
-    with_change_findings,
-    with_unfinished_findings,
-)
+from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
 from corotui.monitor.health import Health, cluster_health
 
 

@@ -11,11 +11,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.pacemaker_checks.codes import (
-    FAILED,
-    NOT_PROMOTED,
-    RESOURCE_STOPPED,
-)
+from corotui.monitor.pacemaker_checks.codes import FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.nodes import failures_of
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, failure_remedy, obstacle_evidence
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind, failure_obstacle

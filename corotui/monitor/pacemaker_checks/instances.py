@@ -7,20 +7,10 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import HealthKind, pacemaker_problems
-from corotui.monitor.pacemaker_checks.codes import (
-    FAILED,
-    INSTANCE_MISSING,
-    NO_FAILOVER,
-    STANDBY_UNFIT,
-    WRITES_BLOCKED,
-)
+from corotui.monitor.pacemaker_checks.codes import FAILED, INSTANCE_MISSING, NO_FAILOVER, STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.failures import logged_quotes
-from corotui.monitor.pacemaker_checks.obstacle_text import (
-    describe,
-    obstacle_evidence,
-    obstacle_remedies,
-)
+from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import hold_remedy

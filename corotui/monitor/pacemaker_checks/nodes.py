@@ -22,12 +22,7 @@ from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.changes.unfinished import MAINTENANCE
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.pacemaker_checks.codes import (
-    PACEMAKER_UNKNOWN,
-    RUNS_TWICE,
-    STOPPED,
-    UNCLEAN,
-)
+from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, RUNS_TWICE, STOPPED, UNCLEAN
 from corotui.monitor.proxmox.pmxcfs import CHOOSE_DATABASE
 from corotui.stack.pacemaker.commands import command_remedy
 from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits

@@ -8,12 +8,7 @@ from dataclasses import field, replace
 from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.pacemaker_checks.codes import (
-    DISABLED,
-    FAILED,
-    NOT_PROMOTED,
-    RESOURCE_STOPPED,
-)
+from corotui.monitor.pacemaker_checks.codes import DISABLED, FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.fencing import fencing_failure
 from corotui.monitor.pacemaker_checks.obstacle_text import (
     HEADLINE_CLAUSES,
@@ -22,11 +17,7 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_evidence,
     obstacle_remedies,
 )
-from corotui.monitor.pacemaker_checks.obstacles import (
-    Obstacle,
-    ObstacleKind,
-    failure_obstacle,
-)
+from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
 from corotui.monitor.pacemaker_checks.reasons import Explanation, explain, explain_after_cleanup
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.pacemaker.commands import retry_step

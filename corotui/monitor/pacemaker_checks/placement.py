@@ -7,10 +7,7 @@ from collections.abc import Iterator
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.monitor.pacemaker_checks.codes import (
-    MISPLACED,
-    READ_ONLY,
-)
+from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY
 from corotui.monitor.pacemaker_checks.corrections import remount_step, role_step
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles

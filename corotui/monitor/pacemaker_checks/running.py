@@ -7,11 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.monitor.pacemaker_checks.codes import (
-    FAILED,
-    NO_FAILOVER,
-    RUNS_TWICE,
-)
+from corotui.monitor.pacemaker_checks.codes import FAILED, NO_FAILOVER, RUNS_TWICE
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.obstacle_text import (
     clauses,
@@ -20,12 +16,7 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_evidence,
     obstacle_remedies,
 )
-from corotui.monitor.pacemaker_checks.obstacles import (
-    Obstacle,
-    ObstacleKind,
-    failure_obstacle,
-    health_obstacles,
-)
+from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, health_obstacles
 from corotui.monitor.pacemaker_checks.outages import code_of, is_active_twice
 from corotui.monitor.pacemaker_checks.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle

@@ -9,11 +9,7 @@ from corotui.changes.config.link_detour import DetourStage
 from corotui.changes.config.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.changes.config.model import LinkMove, Plan, PlanReport
 from corotui.changes.config.plan.config_version import conf_without_links, with_raised_version
-from corotui.changes.config.plan.forecast import (
-    quorum_during_rollout,
-    with_impact,
-    with_prediction,
-)
+from corotui.changes.config.plan.forecast import quorum_during_rollout, with_impact, with_prediction
 from corotui.changes.config.plan.key_refusals import find_key_refusals
 from corotui.changes.config.plan.link_detour import choose_detour, detour_actions
 from corotui.changes.config.plan.link_refusals import find_link_refusals, removed_links

@@ -5,14 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from corotui.cluster.finding import (
-    NODE_UNREACHABLE,
-    SETTLING,
-    Finding,
-    PacemakerChange,
-    Risk,
-    Severity,
-)
+from corotui.cluster.finding import NODE_UNREACHABLE, SETTLING, Finding, PacemakerChange, Risk, Severity
 from corotui.cluster.finding_codes import Urgency, row_of
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
@@ -25,13 +18,7 @@ from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.health import Health, HealthState
 from corotui.monitor.links import is_losing_a_member
-from corotui.monitor.pacemaker_checks.codes import (
-    HELD,
-    NOT_JOINED,
-    PACEMAKER_UNKNOWN,
-    RUNS_TWICE,
-    UNCLEAN,
-)
+from corotui.monitor.pacemaker_checks.codes import HELD, NOT_JOINED, PACEMAKER_UNKNOWN, RUNS_TWICE, UNCLEAN
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.partitions import describe_splits

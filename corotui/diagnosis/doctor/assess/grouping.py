@@ -6,9 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import (
-    Finding,
-)
+from corotui.cluster.finding import Finding
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.assess.details import MAX_EVIDENCE

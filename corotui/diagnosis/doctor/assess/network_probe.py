@@ -5,14 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import (
-    PACKET_LOSS,
-    SETTLING,
-    UNEXPLAINED,
-    Evidence,
-    Finding,
-    Severity,
-)
+from corotui.cluster.finding import PACKET_LOSS, SETTLING, UNEXPLAINED, Evidence, Finding, Severity
 from corotui.diagnosis.doctor.assess.details import MAX_EVIDENCE
 from corotui.monitor.links import LINK_DOWN
 

@@ -10,15 +10,7 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command, quote, restore_labels
-from corotui.cluster.finding import (
-    NODE_UNREACHABLE,
-    SETTLING,
-    CopyAuthkey,
-    Evidence,
-    Finding,
-    Remedy,
-    Severity,
-)
+from corotui.cluster.finding import NODE_UNREACHABLE, SETTLING, CopyAuthkey, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_list
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.subject import Part, Subject

@@ -6,10 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.finding import (
-    Finding,
-    Severity,
-)
+from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.checks import (
     client_ports,
     daemon,

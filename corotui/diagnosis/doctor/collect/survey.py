@@ -16,13 +16,7 @@ from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.gather import log_lines
 from corotui.errors import CommandTimeoutError
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import (
-    JOURNAL_RESPONDS,
-    MISSING_SECTION,
-    FramedScript,
-    OutputSection,
-    read_script,
-)
+from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection, read_script
 from corotui.stack.logs.failure_logs import DAEMON_TAGS
 
 SCRIPT = FramedScript(

@@ -11,9 +11,7 @@ from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.saved.error_findings import error_finding
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_error
-from corotui.stack.logs.error_ranking import (
-    LoggedError,
-)
+from corotui.stack.logs.error_ranking import LoggedError
 from corotui.stack.logs.error_rating import Author
 from corotui.stack.logs.quotes import Gravity
 
