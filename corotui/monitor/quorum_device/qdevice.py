@@ -508,11 +508,11 @@ def _validity(
     severity = Severity.ERROR
     remedies: tuple[Remedy, ...] = (renew,)
     if now > certificate.not_after:
-        code = "expired"
+        validity = "expired"
         what = f"expired on {day(certificate.not_after)}"
         why = "qnetd will reject the node the next time it connects."
     elif now < certificate.not_before:
-        code = "early"
+        validity = "early"
         what = f"is not valid before {day(certificate.not_before)}"
         why = "The signing host's clock was ahead, or this node's clock is behind. qnetd rejects the node."
         remedies = (
@@ -520,7 +520,7 @@ def _validity(
             renew,
         )
     elif certificate.not_after - now < _EXPIRY_WARNING:
-        code = "expires"
+        validity = "expires"
         what = f"expires on {day(certificate.not_after)}"
         why = "After that date, qnetd will reject the node when it connects."
         severity = Severity.WARNING
@@ -528,7 +528,7 @@ def _validity(
         return
     yield Finding(
         severity,
-        f"qdevice-certificate-{code}",
+        f"qdevice-certificate-{validity}",
         f"The {owner} certificate on {node} {what}.",
         node=node,
         why=why,

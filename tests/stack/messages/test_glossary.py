@@ -77,7 +77,7 @@ def test_every_finding_code_has_a_row() -> None:
     for path in PACKAGE.rglob("*.py"):
         if re.search(r"\bFinding\b", path.read_text("utf-8")):
             tree = SOURCE.trees[SOURCE.module(path)]
-            given.update(codes_of(tree, all_constants | string_constants(tree)))
+            given.update(codes_of(tree, all_constants | imported_constants(tree) | string_constants(tree)))
     assert len(given) > 200
     assert given - set(load_finding_codes()) == set()
 
@@ -97,6 +97,20 @@ def string_constants(tree: ast.Module) -> dict[str, str]:
     for node in tree.body:
         if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant):
             constants[ast.unparse(node.targets[0])] = str(node.value.value)
+        elif isinstance(node, ast.AnnAssign) and isinstance(node.value, ast.Constant):
+            constants[ast.unparse(node.target)] = str(node.value.value)
+    return constants
+
+
+def imported_constants(tree: ast.Module) -> dict[str, str]:
+    """Return the string constants that a module imports. Several modules can define the same name."""
+    constants = {}
+    for node in tree.body:
+        if isinstance(node, ast.ImportFrom) and node.module in SOURCE.trees:
+            defined = string_constants(SOURCE.trees[node.module])
+            for alias in node.names:
+                if alias.name in defined:
+                    constants[alias.asname or alias.name] = defined[alias.name]
     return constants
 
 
