@@ -57,14 +57,15 @@ def diagnose(case: Case) -> Assessment:
     findings = group_by_cause(findings)
     findings = _with_outside_changes(findings, outside, case)
 
-    # Add what the records and the logs show, and link everything.
+    # Add what the records and the logs show, and link everything. These are about all nodes of the cluster
+    # directory, so they use the case's own context.
     findings = _with_records(findings, records)
     if case.records is not None and not records.unfinished:  # the constraint of an unfinished move is not left over
         findings = (*findings, *leftover_moves(case.context))
-    findings = with_changes(case.context, findings, case.changes)
+    findings = with_changes(case.context, findings, case.changes)  # what people have changed on the nodes
     findings = (*fencing_loops(case.context, case.incidents, case.now), *findings)
     findings = with_incidents(findings, case.incidents, case.now)
-    findings = with_change_findings(findings, records.unfinished)
+    findings = with_change_findings(findings, records.unfinished)  # corotui's own unfinished changes
     findings = assess_findings(findings)
 
     # Decide which steps are offered, and choose one.

@@ -1,4 +1,7 @@
-"""Lists all checks in their order, and runs them. Pure."""
+"""Lists the checks of the nodes' evidence in their order, and runs them. Pure.
+
+`diagnose.py` runs the two checks that also need the logs or corotui's own records.
+"""
 
 from __future__ import annotations
 
