@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -18,6 +19,7 @@ from corotui.monitor.query import SCRIPT, fetch_report, query_ring
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection, sentinel_line, split_sections
 from corotui.ssh.tool_reports import parse_failures, without_reports
+from tests.support.fake_proc import fake_proc
 from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.isolation import isolated_path
 from tests.support.ring_outputs import framed, recorded, ring_shell, sections_317
@@ -47,9 +49,10 @@ async def test_node_whose_shell_does_not_run_the_query_script_is_reported_with_t
     assert "\ufffdThis account \x1b[1mis disabled" in found.error
 
 
-async def test_script_runs_in_plain_sh_without_corosync() -> None:
+async def test_script_runs_in_plain_sh_without_corosync(tmp_path: Path) -> None:
     shell = FakeShell(local_processes(environ={"PATH": isolated_path()}, inherit=False))
-    done = await SCRIPT.script.run(shell, head=sentinel_line("mark"))
+    text = SCRIPT.script.text.replace("PROC=/proc", f"PROC={fake_proc(tmp_path)}")
+    done = await shell.run("sh -s ring", stdin=f"{sentinel_line('mark')}{text}".encode())
     found = split_sections(done.stdout, "mark")
     assert without_reports(done.stderr, "mark") == b""
     assert not parse_failures(done.stderr, "mark", is_secret=False)

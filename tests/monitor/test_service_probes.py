@@ -135,7 +135,7 @@ async def test_server_gets_no_connection_from_a_probe(server) -> None:
 @pytest.mark.parametrize("program", ["python3", "perl"])
 def test_check_on_a_node_reports_the_port_and_makes_no_connection(server, tmp_path, program: str) -> None:
     (tmp_path / program).symlink_to(shutil.which(program, path="/usr/bin"))
-    script = files("corotui.monitor").joinpath("port_check.sh").read_text()
+    script = files("corotui.monitor.services").joinpath("port_check.sh").read_text()
 
     def check() -> str:
         words = ["/bin/sh", "-s", "port-check", "127.0.0.1", str(server.getsockname()[1])]
