@@ -58,6 +58,7 @@ dpkg-query)
     ;;
 apt-get)
     case " $* " in
+    *" -v "*) echo "apt 3.0.3 (amd64)" ;;
     *" -s "* | *download*) ;;
     *" corosync=3.1.7-2 "*) echo 3.1.7-2 >/var/lib/corosync-version ;;
     */kept/corosync.deb*) echo 3.1.7-1 >/var/lib/corosync-version ;;
