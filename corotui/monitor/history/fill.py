@@ -45,7 +45,7 @@ export TZ=UTC
 journal() {{
     recent_log "$1" "$(precise_form)" | {_FILTER} | tail -n {_MAX_LINES}
 }}
-section clock date +%s.%N
+section clock answer_of 2 date +%s.%N
 section journal journal "$2"
 """,
     name="gap",

@@ -238,7 +238,7 @@ case $device_map in *quorum.device.* | *CS_ERR*) ;; *) device_map= ;; esac
 section device-unit device_unit
 if [ -n "$device_map" ] || [ -e /etc/corosync/qdevice/net/nssdb ]; then
     section device-keys printf %s "$device_map"
-    section device-clock date +%s
+    section device-clock answer_of 2 date +%s
     if [ -O / ]; then
         section device-tool device_tool
         section device-certificate device_certificate "Cluster Cert"

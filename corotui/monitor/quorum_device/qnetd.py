@@ -45,7 +45,7 @@ certificate() {{
     accepting 255 answer_of 5 "$@" 2>&1 | head -n 12
 }}
 section unit answer_of 3 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p SubState -p Result
-section clock date +%s
+section clock answer_of 2 date +%s
 section sockets answer_of 3 ss -ltnp
 if [ -O / ]; then
     section journal journal

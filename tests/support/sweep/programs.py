@@ -48,8 +48,8 @@ ABOUT_THE_TOOL = frozenset(
 """The codes of findings and reasons that only say that something is not known."""
 ABOUT_ONE_TOOL = {"corosync": "not-installed"}
 """The finding that reports each program as missing."""
-SYMPTOMS = {"authkey-differs": "packets-undecrypted"}
-"""The symptom of each cause whose check runs only if that cause was not found. corosync itself has logged it."""
+SYMPTOMS = {"authkey-differs": "packets-undecrypted", "qdevice-not-running": "qdevice-no-vote"}
+"""The symptom of each cause whose check runs only if that cause was not found. corosync itself reports it."""
 PRINT_NOTHING = frozenset({"chmod", "ln", "mkdir"})
 """Programs that print nothing when they work, so that a silent one cannot be told from a working one."""
 SOURCES = {
