@@ -74,7 +74,15 @@ key_directories() {
   done
 }
 # The cmap does not show whether a quorum device is voting.
-quorum() { ! grep -q '^[[:space:]]*device' "$conf" || ask corosync-quorumtool -s -i; }
+has_device() {
+  local word
+  [ -f "$conf" ] || return 1
+  while read -r word _; do
+    case $word in device*) return 0 ;; esac
+  done <"$conf"
+  return 1
+}
+quorum() { ! has_device || ask corosync-quorumtool -s -i; }
 section sums print_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
 section key key_file
