@@ -66,7 +66,7 @@ trap 'exit 1' HUP INT TERM PIPE
 limit 10 chmod 755 "$work" && limit 10 mkdir -p "$work/lists" "$work/cache" && [ -d "$work/lists" ] || exit {not_tested}
 mkdir -p "$archives/partial" 2>&1 && chmod 755 "$archives" || exit {not_downloaded}
 set -- "$cache"/*.deb
-[ ! -e "$1" ] || limit 30 ln -st "$archives" "$@" || exit {not_tested}
+[ ! -e "$1" ] || {{ limit 30 ln -st "$archives" "$@" && [ -L "$archives/${{1##*/}}" ]; }} || exit {not_tested}
 get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
 get -y --download-only install {words} >/dev/null && exit
 code=$?
