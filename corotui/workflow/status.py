@@ -66,9 +66,8 @@ class StatusQuery(Operations):
         """Return the causes that a console or `watch` has diagnosed in the last `look_back` seconds, if they last."""
         if ring.healthy or not self.directory.history_db.exists():
             return []
-        from corotui.diagnosis.doctor.assess.stored.for_status import (
-            recorded_causes,  # a healthy cluster never needs these
-        )
+        # A healthy cluster never needs these.
+        from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes
         from corotui.monitor.history.store import latest_events
 
         return recorded_causes(latest_events(self.directory, time.time() - look_back), ring)

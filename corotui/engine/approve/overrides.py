@@ -83,10 +83,10 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
         next_step = f"Run `corotui status` to see the replication. To accept the risk, use --allow-finding {DATA_LOSS}."
         yield Refusal(DATA_LOSS, " ".join(losses), next_step=next_step, override=Override.FINDING)
     if impact.quorum.is_lost:
-        verb = "could" if impact.quorum.is_assumed else "would"
+        loses = "could lose" if impact.quorum.is_assumed else "would lose"
         yield Refusal(
             "quorum-lost" if impact.removed else QUORUM_LOSS,
-            f"The cluster {verb} lose quorum {describe_loss(impact.quorum)}.",
+            f"The cluster {loses} quorum {describe_loss(impact.quorum)}.",
             next_step="Use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )

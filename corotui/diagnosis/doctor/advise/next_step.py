@@ -33,6 +33,8 @@ _FIRST_MONITORS = 30.0  # seconds; two intervals of the monitors that the agents
 
 _IMMEDIATE = (Urgency.HARM, Urgency.SPACE, Urgency.DEAD_NODE, Urgency.PROTECTION)
 """The steps that are right whatever Pacemaker is doing."""
+_CONDITIONAL = (Urgency.QUORUM_DEVICE, Urgency.UNEXPLAINED_OUTAGE)
+"""These apply only in some situations. Otherwise the severity of the finding decides."""
 
 
 def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:
@@ -95,10 +97,9 @@ def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_spli
         return Urgency.DEAD_NODE
     if may_be_split and listed is Urgency.MISSING_NODES:
         return Urgency.SPLIT
-    if listed is Urgency.UNEXPLAINED_OUTAGE:
-        if finding.severity is Severity.ERROR and not finding.certain:
-            return listed
-    elif listed is not None and not is_device_fault:
+    if listed is Urgency.UNEXPLAINED_OUTAGE and finding.severity is Severity.ERROR and not finding.certain:
+        return listed
+    if listed is not None and listed not in _CONDITIONAL:
         return listed
     if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
         return Urgency.ERROR

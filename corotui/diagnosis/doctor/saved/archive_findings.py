@@ -59,8 +59,10 @@ def _cluster_findings(nodes: Sequence[ArchivedNode]) -> list[Finding]:
     """Return the cluster-wide findings from the archived tool output. Nodes missing from the archive are ignored."""
     names = {number: name for node in nodes for number, name in names_from_conf(node.conf).items()}
     reports = [parse_report(node.name, node.outputs, 0.0) for node in nodes if "quorumtool" in node.outputs]
+    if not reports:
+        return []
     ring = merge_views(named_views(reports, names), ExpectedRing(tuple(names.values())))
-    return [finding for finding in ring.findings if finding.code in _CLUSTER_CODES] if reports else []
+    return [finding for finding in ring.findings if finding.code in _CLUSTER_CODES]
 
 
 def _conf_findings(node: ArchivedNode) -> Iterator[Finding]:
@@ -79,8 +81,10 @@ def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
     if len(files) < 2 or release is None:
         return
     reference, holders = choose_reference(None, files, (), release)
+    if reference is None:
+        return
     for name, conf in files.items():
-        changes = differences(conf, reference, release) if reference is not None else ()
+        changes = differences(conf, reference, release)
         if changes:
             yield Finding(
                 Severity.WARNING,
