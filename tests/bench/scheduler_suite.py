@@ -21,7 +21,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from corotui.diagnosis.doctor.saved.cib import diagnose_cib
 from corotui.errors import CorotuiError
 from corotui.ssh.shell import CommandResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
@@ -31,6 +30,7 @@ from corotui.stack.pacemaker.offline import load_cluster, local_shell
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.simulation import Simulation, simulate
+from tests.support.cibs import diagnose_cib
 from tests.support.pacemaker_tools import RELEASES, path_with_tools
 
 _LINE = re.compile(r" *\* (\S+) +(?:\((\w+)\) (\S+).*|(\S+) +\( (.*?) \).*)")
@@ -140,7 +140,7 @@ async def compare_all(paths: list[Path]) -> dict[str, Result]:
 
 async def first_reason(name: str, cib: CibCopy) -> str:
     shell = local_shell()
-    findings = await diagnose_cib(shell, await load_cluster(shell, CibFile(name, cib)))
+    findings = await diagnose_cib(await load_cluster(shell, CibFile(name, cib)))
     return next((finding.what for finding in findings if finding.code.startswith(_OUTAGE_CODES)), "")
 
 

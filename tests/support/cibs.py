@@ -12,7 +12,7 @@ from xml.etree import ElementTree as ET
 from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.collect.scheduler import analyze
-from corotui.diagnosis.doctor.saved.cib import diagnose_cib
+from corotui.diagnosis.doctor.saved.cib import SavedCib, cib_findings
 from corotui.diagnosis.review.from_file import review_file
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
@@ -216,7 +216,7 @@ class Tools:
         return await review_file(local_shell(), await self.load(text), ignore_event)
 
     async def diagnose(self, text: str) -> tuple[Finding, ...]:
-        return await diagnose_cib(local_shell(), await self.load(monitored(text)))
+        return await diagnose_cib(await self.load(monitored(text)))
 
 
 @dataclass(frozen=True)
@@ -229,10 +229,15 @@ class Diagnosis:
     explanations: list[str]
 
 
+async def diagnose_cib(cluster: OfflineCluster) -> tuple[Finding, ...]:
+    """Return the findings for the recorded state, before any action that the scheduler plans."""
+    return cib_findings(SavedCib(cluster, await analyze(local_shell(), cluster.state, cluster.cib)))
+
+
 async def examine(tools: Tools, text: str) -> Diagnosis:
     """Return what the doctor finds in a CIB. Fails if a finding is uncertain."""
     cluster = await tools.load(monitored(text))
-    findings = await diagnose_cib(local_shell(), cluster)
+    findings = await diagnose_cib(cluster)
     assert all(finding.certain for finding in findings)
     scheduler = await analyze(local_shell(), cluster.state, cluster.cib)
     causes = {}

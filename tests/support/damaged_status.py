@@ -161,7 +161,7 @@ async def answer(folder: Path, *texts: str) -> Answer:
         return Answer(is_healthy=False)
     errors = [finding for finding in diagnosis.findings if finding.severity is Severity.ERROR]
     certain = frozenset(finding.code for finding in errors if finding.certain)
-    return Answer(diagnosis.is_complete and not errors, frozenset(finding.code for finding in errors), certain)
+    return Answer(diagnosis.limits.is_complete and not errors, frozenset(finding.code for finding in errors), certain)
 
 
 async def violations(tools: Tools, seed: int, count: int, counts: Counter[str]) -> list[str]:

@@ -19,18 +19,19 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     began = time.monotonic()
     diagnosis = await diagnose_files(args.files)
     guidance = diagnosis.guidance
-    if diagnosis.title:
-        out.data(diagnosis.title)
+    limits = diagnosis.limits
+    if limits.title:
+        out.data(limits.title)
     print_diagnosis(
         diagnosis.findings,
         time.monotonic() - began,
         out,
-        source=diagnosis.source,
-        limits=diagnosis.limits,
-        shows_state=diagnosis.is_complete,
+        source=limits.source,
+        limits=limits.sentences,
+        shows_state=limits.is_complete,
         guidance=guidance if out.json else NO_GUIDANCE,  # its text offers `--fix`, which needs nodes
     )
-    for sentence in diagnosis.limits:
+    for sentence in limits.sentences:
         out.info(sentence)
     if guidance.remedy is not None:
         out.data(Prose(f"Next step: {guidance.title}, as shown above."))

@@ -16,8 +16,9 @@ from corotui.cluster.finding_codes import manual_hint
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.diagnosis.doctor.saved.conclusions import conclude, logged_errors
+from corotui.diagnosis.doctor.saved.conclusions import combine, logged_errors
 from corotui.diagnosis.doctor.saved.missing_input import unread_outputs
+from corotui.diagnosis.doctor.saved.order import assessed
 from corotui.diagnosis.doctor.saved.results import IncidentResults, PartResults
 from corotui.errors import CorotuiError, FileError
 from corotui.monitor.json_form import to_json_form
@@ -121,7 +122,8 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
         parts = check_parts(material.parts)
     logged = summary.messages if everything else summary.problems
     has_incident = any(message.explanation.message.is_incident for message in logged)
-    findings = conclude(logged_errors(material, summary, parts.failed), summary, parts, IncidentResults()).findings
+    errors = logged_errors(material, summary, parts.failed)
+    findings = assessed(combine(errors, summary, parts, IncidentResults()).findings)
     from_status = [LoggedMessage(found, found.sentence, 1) for found in parts.entries]
     line_count = summary.line_count + sum(bool(line.strip()) for part in material.parts for line in part.lines)
     out.document(

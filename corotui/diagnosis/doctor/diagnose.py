@@ -1,9 +1,10 @@
-"""The diagnosis of live nodes and of reports, from what was read to the next step. Pure."""
+"""The diagnosis of nodes, reports, archives and pasted text, from what was read to the next step. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
@@ -24,10 +25,13 @@ from corotui.diagnosis.doctor.checks.data import leftover_moves
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.checks.table import run_checks
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
-from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.guidance import Guidance, InputLimits
 from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
 from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
 from corotui.monitor.health import Health, cluster_health
+
+if TYPE_CHECKING:
+    from corotui.diagnosis.doctor.saved.case import SavedCase
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +40,29 @@ class Assessment:
 
     findings: tuple[Finding, ...]
     """The most important first, each with its role and its cause. Empty if the cluster is healthy."""
-    health: Health
     guidance: Guidance
-    with_failed_fixes: tuple[Finding, ...]
+    health: Health | None = None
+    """None for saved input, whose parts can be from different moments."""
+    with_failed_fixes: tuple[Finding, ...] = ()
     """The same findings, before the fixes that have failed were withdrawn."""
+    limits: InputLimits | None = None
+    """Only for saved input."""
 
 
-def diagnose(case: Case) -> Assessment:
-    """Return the problems of a cluster, its health, and the next step. `assess/assessment.py` has the method."""
+def diagnose(case: Case | SavedCase) -> Assessment:
+    """Return the problems of a cluster, its health, and the next step. `assess/assessment.py` has the method.
+
+    Raises FileError for saved input in which nothing can be checked.
+    """
+    if not isinstance(case, Case):
+        # Saved input has checks of its own, which live nodes should not wait for. No fix can be planned without nodes.
+        from corotui.diagnosis.doctor.saved import answer, checks, order
+
+        checked = checks.check_input(case)
+        linked = order.assessed(checked.findings)
+        limits = answer.limits_of(case, checked, linked)
+        return Assessment(linked, answer.first_step(linked, limits), limits=limits)
+
     records = case.records or OwnRecords()
     context, outside = _as_defined_on_nodes(case)
 
@@ -80,7 +99,7 @@ def diagnose(case: Case) -> Assessment:
         has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
         clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
         guidance = replace(guidance, clients=clients)
-    return Assessment(tuple(findings), health, guidance, with_failed_fixes)
+    return Assessment(tuple(findings), guidance, health, with_failed_fixes)
 
 
 def preliminary_findings(findings: Sequence[Finding], records: OwnRecords) -> tuple[Finding, ...]:

@@ -105,6 +105,20 @@ def explains_more(code: str, node: str | None, ring: Ring) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class InputLimits:
+    """What saved input consists of, and what it cannot show."""
+
+    title: str
+    source: str
+    """What was examined, as a phrase."""
+    sentences: tuple[str, ...] = ()
+    is_complete: bool = True
+    """False if the input could not have shown every failure, as with logs alone or a status that is cut."""
+    asks_for_input: bool = False
+    """True if the last sentence is the next step, because the input may not show the cause."""
+
+
+@dataclass(frozen=True, slots=True)
 class Diagnosis:
     """What the doctor has concluded about the live cluster."""
 

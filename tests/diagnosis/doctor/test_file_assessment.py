@@ -173,7 +173,7 @@ async def test_log_lines_have_the_year_of_the_unit_above_them(tmp_path: Path) ->
 )
 async def test_clusters_without_a_common_node_get_no_check_mark(tmp_path: Path, text: str) -> None:
     diagnosis = await diagnose(tmp_path, text)
-    assert (problems(diagnosis)[0], diagnosis.is_complete) == ("separate-rings", False)
+    assert (problems(diagnosis)[0], diagnosis.limits.is_complete) == ("separate-rings", False)
 
 
 @pytest.mark.parametrize("form", ADDRESSES)
@@ -182,7 +182,7 @@ async def test_addresses_are_checked_against_the_nodelist(tmp_path: Path, form: 
     wrong = await diagnose(tmp_path, prompt, ADDRESSES[form].format("192.168.5.77"), conf())
     assert problems(wrong) == ["conf-address-elsewhere"]
     right = await diagnose(tmp_path, conf(), prompt, ADDRESSES[form].format("192.168.5.1"))
-    assert (problems(right), len(right.limits)) == ([], 1)
+    assert (problems(right), len(right.limits.sentences)) == ([], 1)
 
 
 @pytest.mark.parametrize(
@@ -211,12 +211,12 @@ async def test_only_the_interface_of_a_link_must_be_up(tmp_path: Path, flags: st
 )
 async def test_output_that_cannot_be_checked_is_named_and_shows_no_fault(tmp_path: Path, text: str) -> None:
     diagnosis = await diagnose(tmp_path, conf(), text)
-    assert (problems(diagnosis), len(diagnosis.limits)) == ([], 2)
+    assert (problems(diagnosis), len(diagnosis.limits.sentences)) == ([], 2)
 
 
 async def test_unread_command_is_named_without_its_arguments(tmp_path: Path) -> None:
     diagnosis = await diagnose(tmp_path, conf(), "root@db1:~# ipmitool -P hunter22 power status\nChassis Power is on\n")
-    assert ["ipmitool" in diagnosis.limits[0], "hunter22" in diagnosis.limits[0]] == [True, False]
+    assert ["ipmitool" in diagnosis.limits.sentences[0], "hunter22" in diagnosis.limits.sentences[0]] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -283,8 +283,8 @@ async def test_longest_delay_is_quoted(tmp_path: Path) -> None:
 )
 async def test_next_step_asks_only_for_what_is_missing(tmp_path: Path, text, wanted, unwanted) -> None:
     diagnosis = await diagnose(tmp_path, text)
-    assert (diagnosis.asks_for_input, diagnosis.guidance.finding) == (True, None)
-    assert [command in diagnosis.limits[-1] for command in (wanted, unwanted)] == [True, False]
+    assert (diagnosis.limits.asks_for_input, diagnosis.guidance.finding) == (True, None)
+    assert [command in diagnosis.limits.sentences[-1] for command in (wanted, unwanted)] == [True, False]
 
 
 async def test_unusable_input_from_proxmox_gets_no_command_of_pacemaker(tmp_path: Path) -> None:

@@ -61,7 +61,7 @@ def codes(diagnosis: FileDiagnosis) -> list[str]:
 
 async def test_whole_status_proves_health(tmp_path: Path) -> None:
     diagnosis = await diagnose(tmp_path, status())
-    assert (diagnosis.findings, diagnosis.is_complete, diagnosis.limits) == ((), True, ())
+    assert (diagnosis.findings, diagnosis.limits.is_complete, diagnosis.limits.sentences) == ((), True, ())
 
 
 @pytest.mark.parametrize(
@@ -106,14 +106,14 @@ async def test_each_node_alone_on_another_day_is_no_split(tmp_path: Path) -> Non
 @pytest.mark.parametrize("step", [1, -1])
 async def test_later_status_decides_and_the_older_one_is_mentioned(tmp_path: Path, step: int) -> None:
     repaired = await diagnose(tmp_path, *(status(ip="Stopped"), status(at="10:30:00"))[::step])
-    assert (codes(repaired), repaired.is_complete) == (["problems-ended"], True)
+    assert (codes(repaired), repaired.limits.is_complete) == (["problems-ended"], True)
     broken = await diagnose(tmp_path, *(status(), status(ip="Stopped", at="10:30:00"))[::step])
     assert errors(broken) == {"resource-stopped": True}
 
 
 async def test_whole_status_does_not_explain_a_surplus_instance_in_another(tmp_path: Path) -> None:
     surplus = status(more="  * web\t(ocf:heartbeat:nginx):\t Started birch")
-    assert not (await diagnose(tmp_path, status(), surplus)).is_complete
+    assert not (await diagnose(tmp_path, status(), surplus)).limits.is_complete
 
 
 async def test_status_of_another_cluster_replaces_nothing(tmp_path: Path) -> None:
@@ -129,7 +129,7 @@ async def test_status_in_a_json_string_is_read(tmp_path: Path) -> None:
 async def test_later_status_that_is_cut_neither_ends_a_failure_nor_leaves_an_all_clear(tmp_path: Path) -> None:
     cut = status(at="10:30:00").partition("Full List")[0]
     assert "resource-stopped" in errors(await diagnose(tmp_path, status(ip="Stopped"), cut))
-    assert not (await diagnose(tmp_path, status(), cut)).is_complete
+    assert not (await diagnose(tmp_path, status(), cut)).limits.is_complete
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ async def test_later_status_that_is_cut_neither_ends_a_failure_nor_leaves_an_all
 )
 async def test_member_lists_are_compared_by_node(tmp_path: Path, second: str, code: list[str]) -> None:
     diagnosis = await diagnose(tmp_path, quorum(1, 1), second)
-    assert (codes(diagnosis), diagnosis.is_complete) == (code, not code)
+    assert (codes(diagnosis), diagnosis.limits.is_complete) == (code, not code)
 
 
 @pytest.mark.parametrize(
@@ -165,7 +165,7 @@ async def test_missing_attribute_in_xml_is_not_false(tmp_path: Path) -> None:
         <resources><resource id="x" role="Started"><node name="a"/></resource><resource id="y"/></resources>
         </pacemaker-result>"""
     diagnosis = await diagnose(tmp_path, xml)
-    assert (codes(diagnosis), diagnosis.is_complete) == ([], False)
+    assert (codes(diagnosis), diagnosis.limits.is_complete) == ([], False)
 
 
 async def test_conf_has_the_line_numbers_of_its_file_and_fits_an_older_release(tmp_path: Path) -> None:
@@ -244,7 +244,7 @@ async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: T
 @pytest.mark.root
 async def test_cib_without_status_neither_hides_a_failure_nor_proves_health(tools: Tools) -> None:
     configuration = monitored(cib(primitive("db"))).partition("<status>")[0] + "<status/></cib>"
-    assert not (await diagnose(tools.folder, configuration)).is_complete
+    assert not (await diagnose(tools.folder, configuration)).limits.is_complete
     assert "resource-stopped" in errors(await diagnose(tools.folder, status(ip="Stopped"), configuration))
 
 
@@ -262,13 +262,13 @@ async def test_simulated_recovery_does_not_hide_a_resource_that_runs_twice(tools
     for node in ("node1", "node2"):
         text = with_result(text, "db", node, "start", 0)
     assert "resource-twice" in errors(await diagnose(tools.folder, text))
-    assert not (await diagnose(tools.folder, run_tool("2.1", text, "crm_mon", "-1", "-r", "-n"))).is_complete
+    assert not (await diagnose(tools.folder, run_tool("2.1", text, "crm_mon", "-1", "-r", "-n"))).limits.is_complete
 
 
 @pytest.mark.parametrize("line", ["`Promoted`: [ ash ]", "Promoted [ ash ]", "Prom"])
 async def test_line_that_is_not_understood_is_no_missing_primary(tmp_path: Path, line: str) -> None:
     diagnosis = await diagnose(tmp_path, status().replace("Promoted: [ ash ]", line))
-    assert (codes(diagnosis), diagnosis.is_complete) == ([], False)
+    assert (codes(diagnosis), diagnosis.limits.is_complete) == ([], False)
 
 
 async def test_list_with_hyphens_is_read(tmp_path: Path) -> None:
@@ -282,4 +282,4 @@ async def test_limit_keeps_the_last_statuses_and_the_other_parts(tmp_path: Path,
     unit = "* sbd.service - SBD\n Loaded: loaded (sbd.service)\n Active: failed (Result: exit-code)\n"
     diagnosis = await diagnose(tmp_path, unit, *earlier, f"{'-' * 1023}\n" * (padding >> 10), status(ip="Stopped"))
     assert codes(diagnosis) == ["resource-stopped", "unit-down"]
-    assert any(str(MAX_PARTS) in sentence for sentence in diagnosis.limits)
+    assert any(str(MAX_PARTS) in sentence for sentence in diagnosis.limits.sentences)

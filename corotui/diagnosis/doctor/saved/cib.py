@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from corotui.classes import dataclass
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -14,20 +15,43 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker_checks.nodes import general_findings, remembered_node
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.ssh.shell import Shell
-from corotui.stack.pacemaker.offline import OfflineCluster
+from corotui.stack.pacemaker.files import CibFile
+from corotui.stack.pacemaker.offline import OfflineCluster, load_cluster, with_planned_actions
+from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 
-async def diagnose_cib(shell: Shell, cluster: OfflineCluster, reported: Collection[str] = ()) -> tuple[Finding, ...]:
-    """Return the findings about Pacemaker, most severe first. `shell` runs Pacemaker's tools.
+@dataclass(frozen=True, slots=True)
+class SavedCib:
+    """A CIB, and what Pacemaker's tools say about it."""
+
+    cluster: OfflineCluster
+    scheduler: SchedulerOutput
+    recorded: Pacemaker | None = None
+    """The state that the CIB has recorded, unless `cluster` has a simulated one that differs in what is down."""
+
+
+async def evaluate_cib(shell: Shell, file: CibFile) -> SavedCib:
+    """Return the cluster after the actions that the scheduler plans. `shell` runs Pacemaker's tools."""
+    loaded = await load_cluster(shell, file)
+    cluster = await with_planned_actions(shell, loaded)
+    # A simulated start does not prove that a service works.
+    is_down = any(service.state is ServiceState.DOWN for service in loaded.state.services)
+    is_recorded = not loaded.is_assumed and (cluster.state is loaded.state or not is_down)
+    scheduler = await analyze(shell, cluster.state, cluster.cib)
+    return SavedCib(cluster, scheduler, loaded.state if is_recorded else None)
+
+
+def cib_findings(cib: SavedCib, reported: Collection[str] = ()) -> tuple[Finding, ...]:
+    """Return the findings about Pacemaker, most severe first.
 
     `reported` has the nodes that are already reported as missing from corosync.conf.
     """
+    cluster = cib.cluster
     state = cluster.state
-    scheduler = await analyze(shell, state, cluster.cib)
-    view = PacemakerView(state, cluster.cib.config, scheduler, {}, cluster.cib.history.last_change)
+    view = PacemakerView(state, cluster.cib.config, cib.scheduler, {}, cluster.cib.history.last_change)
     # The nodes exist, but nothing is known about corosync on them.
     nodes = tuple(NodeView(node.name, False, state.taken_at, node_id=node.node_id) for node in state.members)
     ring = Ring(False, state.quorate, len(nodes), (), nodes)

@@ -1,7 +1,7 @@
-"""Give one answer from logs, status output and files. `doctor` and `explain` share it. No I/O.
+"""Combines what logs, status output and files show. `doctor` and `explain` share it. No I/O.
 
 `subjects.py` says what each finding breaks, and `error_selection.py` which errors fit a failure in time.
-`assessment.py` then links and orders the findings, as for live nodes.
+`order.py` then links and orders the findings, with the method for live nodes.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.saved.error_findings import entry_remedies
 from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSelection
-from corotui.diagnosis.doctor.saved.order import assessed
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_entry
 from corotui.stack.logs.error_lines import ErrorLine
@@ -37,15 +36,14 @@ _PART_OF_STOP = (
 )
 """The messages that a clean stop of nodes causes too."""
 _NODE_LOST = "member-lost"
-_EFFECT_CODES = ("resource-stopped", "resource-not-promoted", "resource-failed", "node-offline", "majority-lost")
 
 
 @dataclass(frozen=True, slots=True)
 class Conclusions:
-    """The answer."""
+    """The findings, each with what it is about and what it breaks."""
 
     findings: tuple[Finding, ...]
-    shows_cause: bool
+    states_cause: bool
 
 
 def logged_errors(
@@ -69,14 +67,14 @@ def logged_errors(
     return with_fault_before_abort(best_first(remaining))
 
 
-def conclude(
+def combine(
     errors: Sequence[LoggedError],
     summary: LogSummary,
     parts: PartResults,
     incidents: IncidentResults,
     notes: Sequence[Finding] = (),
 ) -> Conclusions:
-    """Return the findings, each cause before its effects. `notes` are further findings that do not show a failure."""
+    """Return the findings, not yet linked. `notes` are further findings that do not show a failure."""
     sequences = _from_sequences(summary, incidents)
     if any(failure.finding.code == _NODE_LOST for failure in sequences):
         errors = [error for error in errors if not error.message.entry or error.message.entry.key not in PART_OF_LOSS]
@@ -93,16 +91,11 @@ def conclude(
     exit_codes = [] if is_convincing else _exit_codes(summary)
     present = [_explaining_crashes(finding, failures) for finding in (*exit_codes, *parts.findings)]
     past = [_as_own_subject(failure, is_first=failure is failures[0]) for failure in failures]
-    findings = assessed([*logged, *present, *past, *incidents.others, *notes])
+    findings = (*logged, *present, *past, *incidents.others, *notes)
     has_conf_error = any(finding.severity is Severity.ERROR for finding in parts.conf)
     is_explained = bool(failures) and failures[0].is_explained
     is_stated = parts.has_exit_reason or has_conf_error or is_explained or selection.has_cause or len(exit_codes) == 1
-    return Conclusions(findings, is_stated or _is_setting(findings, parts))
-
-
-def _is_setting(findings: Sequence[Finding], parts: PartResults) -> bool:
-    """True if the first finding is something that an operator has set in Pacemaker."""
-    return any(first in parts.pacemaker and first.code not in _EFFECT_CODES for first in findings[:1])
+    return Conclusions(findings, is_stated)
 
 
 def _as_own_subject(failure: LoggedFailure, *, is_first: bool) -> Finding:

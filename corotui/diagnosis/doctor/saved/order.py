@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.subject import Part, Role
+from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.saved.subjects import with_short_names
 
@@ -28,8 +28,8 @@ def assessed(findings: Iterable[Finding]) -> tuple[Finding, ...]:
         if cause := finding.cause:
             effects.setdefault((cause.code, cause.node, cause.place), []).append(finding)
     # The assessment puts a certain incident first, but the caller has put the gravest one first.
-    numbers = {finding.what: number for number, finding in enumerate(distinct.values()) if finding.is_past}
-    linked.sort(key=lambda finding: numbers.get(finding.what, -1))
+    past = [finding.about for finding in distinct.values() if finding.is_past]
+    linked.sort(key=lambda finding: _place_among(past, finding))
     ranked = []
     for finding in linked:
         if finding.cause:
@@ -59,3 +59,10 @@ def _position(finding: Finding, *, has_effects: bool) -> tuple[bool, int, int, b
     is_harm = finding.about[0].part is Part.UNITY and finding.severity is Severity.ERROR
     is_idle_setting = finding.code.startswith("conf-") and not has_effects
     return not is_harm, finding.severity.rank, _ROLE_ORDER.index(finding.role or Role.RISK), is_idle_setting
+
+
+def _place_among(past: Sequence[tuple[Subject, ...]], finding: Finding) -> int:
+    """Return the position of an incident by its subject. A present finding comes before all of them."""
+    if not finding.is_past:
+        return -1
+    return past.index(finding.about) if finding.about in past else len(past)

@@ -65,7 +65,7 @@ class LoggedFailure:
     @property
     def subject(self) -> Subject:
         """Its subject in the assessment, which knows no times. Only a cause that names this subject breaks it."""
-        return Subject(Part.OTHER, self.finding.what)
+        return Subject(Part.OTHER, f"{self.finding.code} {self.finding.node} {self.period}")
 
     def follows(self, cause: Finding, at: float | None) -> bool:
         """True if a cause that was logged at a time explains it."""
