@@ -188,6 +188,8 @@ class Remedy:
     """Commands that corotui only shows: how to start the daemons without a rollout, or the steps of a manual fix."""
     undo: str = ""
     """A sentence with the commands that revert the remedy. It is shown only together with `commands`."""
+    is_general: bool = field(default=False, compare=False, metadata=NOT_STORED)
+    """True if it only says to remove whatever a message reports, because corotui does not know how."""
     backup_advice: str = field(default="", metadata=NOT_STORED)
     """Only for a remedy that saves what the other remedies could destroy: what to do if it fails."""
     withheld: Remedy | None = field(default=None, compare=False, metadata=NOT_STORED)
@@ -339,6 +341,14 @@ class Finding:
                 chosen.setdefault(target, replace(remedy, node=target))
         return tuple(chosen.values())
 
+    @property
+    def has_specific_fix(self) -> bool:
+        return any(not remedy.is_general for remedy in self.remedies)
+
+    def may_hide(self, effect: Finding) -> bool:
+        """False if the operator would lose a specific fix by seeing only this finding."""
+        return self.has_specific_fix or not effect.has_specific_fix
+
     def to_json(self) -> dict[str, object]:
         """Return the finding as a JSON object."""
         document = {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
@@ -354,7 +364,7 @@ def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tu
     known_steps = set(kept.remedies if kept else ())
     for finding in findings:
         has_step = finding.severity is Severity.ERROR and not known_steps.issuperset(finding.remedies)
-        if finding.cause is None or has_step or finding == kept:
+        if finding.cause is None or has_step or finding == kept or has_better_fix(finding, findings):
             listed.append(finding)
         else:
             effects.setdefault(finding.cause, []).append(finding.what)
@@ -363,6 +373,12 @@ def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tu
         own = effects.pop(finding.key, ())
         folded.append(replace(finding, effects=tuple(own)))
     return tuple(folded)
+
+
+def has_better_fix(effect: Finding, findings: Sequence[Finding]) -> bool:
+    """True if an effect has a specific fix, and its cause among the findings has none."""
+    causes = [finding for finding in findings if finding.key == effect.cause]
+    return bool(causes) and not causes[0].may_hide(effect)
 
 
 def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:

@@ -72,6 +72,8 @@ class Part(Enum):
     DIRECTORY = auto()
     """The cluster directory lists the nodes that the cluster has."""
     PMXCFS = auto()
+    SHARED_FILES = auto()
+    """/etc/pve can be written."""
     # Pacemaker
     PACEMAKER = auto()
     STANDBY = auto()
@@ -79,6 +81,8 @@ class Part(Enum):
     """A lost node is waiting for its fencing, and nothing prevents that."""
     RECOVERY = auto()
     """Pacemaker can act on a failure: it can fence, and is not in maintenance mode."""
+    PLACEMENT = auto()
+    """Pacemaker may start resources. This is why a resource is not recovered, and never why it has failed."""
     RESOURCE = auto()
     REDUNDANCY = auto()
     """A resource can run on all the nodes that it should."""

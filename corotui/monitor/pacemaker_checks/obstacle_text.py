@@ -13,7 +13,7 @@ from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, a
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
-from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy, where_to_look
+from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 
@@ -173,8 +173,9 @@ def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bo
         return Remedy(f"keep {resource.name} from failing again", manual=manual.strip())
     # The simulation of a fix does not show that the retry has to wait.
     is_delayed = not resource.is_serving and view.slow_action(resource) is not None
-    steps = steps or where_to_look(view.state, resource, [failure.node for failure in view.failures(resource)])
-    return cleanup_remedy(view.state, resource, may_fail_again=may_fail_again or is_delayed, correction=steps)
+    nodes = [failure.node for failure in view.failures(resource)]
+    is_manual = may_fail_again or is_delayed
+    return cleanup_remedy(view.state, resource, may_fail_again=is_manual, correction=steps, recorded_on=nodes)
 
 
 def _action_remedies(view: PacemakerView, resource: Resource, action: AgentAction) -> Iterator[Remedy]:

@@ -18,7 +18,7 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_remedies,
 )
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
-from corotui.monitor.pacemaker_checks.reasons import Explanation, explain, explain_after_cleanup
+from corotui.monitor.pacemaker_checks.reasons import Explanation, explain, explain_after_cleanup, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
@@ -159,6 +159,9 @@ def _with_delayed_recoveries(view: PacemakerView, outage: ServiceOutage, finding
 
 def _with_other_obstacles(view: PacemakerView, resource: Resource, finding: Finding) -> Finding:
     """Add what keeps a failed resource down after a cleanup, and withdraw a cleanup that would change nothing."""
+    if unmanaged := unmanaged_obstacle(view, resource):
+        why = f"Pacemaker does not recover the resource, because {describe([unmanaged])}. {finding.why}"
+        return replace(finding, why=why.strip(), remedies=obstacle_remedies(view, resource, [unmanaged]))
     action = view.slow_action(resource)
     if action is not None and not view.scheduler.will_run(resource.name):
         delay = f"A retry has to wait until the {action.task} of {action.resource} on {action.node} has ended."

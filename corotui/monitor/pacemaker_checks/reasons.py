@@ -158,7 +158,9 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     elif state.maintenance:
         yield Obstacle(ObstacleKind.MAINTENANCE)
     elif unmanaged := unmanaged_obstacle(view, resource):
-        yield unmanaged
+        yield from (failure_obstacle(view, resource, failure) for failure in active_failures)
+        if not active_failures:
+            yield unmanaged
     elif active_failures or (fatal and not resource.nodes and not view.will_start(resource)):
         yield from (failure_obstacle(view, resource, failure) for failure in stops or active_failures or fatal)
     elif resource.failed and (guests := list(_guest_failures(view, resource))):

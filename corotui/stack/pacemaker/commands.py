@@ -48,7 +48,9 @@ def command_remedy(title: str, change: PacemakerChange, state: Pacemaker, subjec
     return Remedy(title, state.asked, (line,), pacemaker_change=change, pacemaker_subject=subject)
 
 
-def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool, correction: str = "") -> Remedy:
+def cleanup_remedy(
+    state: Pacemaker, resource: Resource, *, may_fail_again: bool, correction: str = "", recorded_on: Sequence[str] = ()
+) -> Remedy:
     """Return a remedy that clears a resource's failures, or manual steps if their cause must be fixed first.
 
     A simulation assumes that every action succeeds, so it cannot show the harm of a retry that fails again.
@@ -56,9 +58,10 @@ def cleanup_remedy(state: Pacemaker, resource: Resource, *, may_fail_again: bool
     """
     if not may_fail_again and not resource.blocked:
         return command_remedy(f"clear the failures of {resource.name}", PacemakerChange.CLEAN_UP, state, resource.name)
-    manual = f"{correction or where_to_look(state, resource)} {retry_step(resource)}"
+    manual = f"{correction or where_to_look(state, resource, recorded_on)} {retry_step(resource)}"
     title = f"remove the cause, then let Pacemaker retry {resource.name}"
-    return Remedy(title, manual=manual, pacemaker_subject=resource.name)
+    is_general = not correction and not resource.is_fence_device
+    return Remedy(title, manual=manual, pacemaker_subject=resource.name, is_general=is_general)
 
 
 def where_to_look(state: Pacemaker, resource: Resource, recorded_on: Sequence[str] = ()) -> str:

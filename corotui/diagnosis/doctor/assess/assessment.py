@@ -9,10 +9,12 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 3. `_DEPENDENTS` says which parts fail with each part, on the same node.
 4. A finding explains another one if it breaks that one's subject, directly or through these dependencies. A dormant
    finding breaks nothing, a fault of one link nothing on another link, and a warning has cost no node its membership.
+   Quorum survives most faults, so only a finding about its loss breaks what depends on it.
 5. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
    a risk.
 6. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
-   must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident.
+   must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident. It also stays
+   if it has a specific fix, and its cause has none.
 7. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
 
 `diagnose.py` shows where the linking stands among the other steps.
@@ -61,29 +63,34 @@ _DEPENDENTS: dict[Part, tuple[Part, ...]] = {
     Part.DELIVERY: (Part.LINK, Part.RETRANSMITS, Part.UNITY),
     Part.LINK: (Part.MEMBERSHIP,),
     Part.MEMBERSHIP: (Part.AGREEMENT, Part.QUORUM, Part.FENCING),
+    Part.AGREEMENT: (Part.PLACEMENT, Part.SHARED_FILES),
     Part.UNITY: (Part.SERVICE,),
     Part.VOTES: (Part.QUORUM,),
     Part.QNETD: (Part.DEVICE_VOTE,),
     Part.QDEVICE: (Part.DEVICE_VOTE,),
     Part.DEVICE_VOTE: (Part.QUORUM,),
+    Part.QUORUM: (Part.FENCING, Part.SHARED_FILES),
+    Part.FENCING: (Part.PLACEMENT,),
+    Part.PMXCFS: (Part.SHARED_FILES,),
 }
 _BEYOND_A_WARNING = frozenset({Part.MEMBERSHIP, Part.UNITY, Part.QUORUM})
 _PATHS = frozenset(
     {Part.PATH, Part.DELIVERY, Part.LATENCY, Part.PACKET_SIZE, Part.RETRANSMITS, Part.LINK_STABILITY, Part.LINK}
 )
-_SHARED = _PATHS | {Part.SUBNET, Part.AGREEMENT}
+_SHARED = _PATHS | {Part.SUBNET, Part.AGREEMENT, Part.SHARED_FILES}
 """The parts that several nodes have in common, so that a fault on one of them is enough."""
-_CLUSTER_WIDE = frozenset({Part.UNITY, Part.QUORUM})
+_CLUSTER_WIDE = frozenset({Part.UNITY, Part.QUORUM, Part.PLACEMENT})
 _SINGLE = frozenset({Part.PROGRAM, Part.CONF, Part.KEY, Part.COROSYNC, Part.MACHINE})
 """A node has only one of each, so two findings about it are two descriptions of one fault."""
-_OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, *OF_RESOURCES})
+_OF_PACEMAKER = frozenset({Part.PACEMAKER, Part.STANDBY, Part.FENCING, Part.PLACEMENT, *OF_RESOURCES})
 _SYMPTOMS = frozenset(
     {
         *_PATHS,
         *_CLUSTER_WIDE,
         *_OF_PACEMAKER,
         *(Part.MACHINE, Part.ACCESS, Part.LOAD, Part.SCHEDULING, Part.RESTARTS, Part.COROSYNC),
-        *(Part.MEMBERSHIP, Part.AGREEMENT, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE, Part.PMXCFS),
+        *(Part.MEMBERSHIP, Part.AGREEMENT, Part.QNETD, Part.QDEVICE, Part.DEVICE_VOTE),
+        *(Part.PMXCFS, Part.SHARED_FILES),
         *(Part.RECOVERY, Part.DATA, Part.RETURN, Part.OPERATION),
     }
 )
@@ -111,7 +118,7 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
         if root is finding:
             assessed.append(_as_root(finding, explained.get(index, ())))
             has_new_error |= assessed[-1].severity is not finding.severity
-        elif keeps_all or finding.is_past or _part(finding) in _STAY_AS_EFFECTS:
+        elif keeps_all or finding.is_past or _part(finding) in _STAY_AS_EFFECTS or not root.may_hide(finding):
             assessed.append(replace(finding, role=Role.EFFECT, cause=root.key))
     if has_new_error:  # a warning that has become an error can explain more
         return assess_findings(assessed, keeps_all=keeps_all)
@@ -202,8 +209,10 @@ def _broken_by(finding: Finding) -> dict[Part, set[str]]:
 def _all_dependents(part: Part, *, is_error: bool) -> frozenset[Part]:
     found: set[Part] = set()
     for dependent in _DEPENDENTS.get(part, ()):
-        if is_error or dependent not in _BEYOND_A_WARNING:
-            found.add(dependent)
+        if not is_error and dependent in _BEYOND_A_WARNING:
+            continue
+        found.add(dependent)
+        if dependent is not Part.QUORUM:
             found.update(_all_dependents(dependent, is_error=is_error))
     return frozenset(found)
 

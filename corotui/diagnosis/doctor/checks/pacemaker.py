@@ -14,7 +14,15 @@ from corotui.diagnosis.doctor.checks.pacemaker_daemons import daemon_findings
 from corotui.diagnosis.doctor.checks.shutdown import blocked_shutdowns
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.monitor.changes.unfinished import MAINTENANCE
-from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, PACEMAKER_UNKNOWN, STOPPED, UNCLEAN
+from corotui.monitor.pacemaker_checks.codes import (
+    FAILED,
+    NOT_JOINED,
+    NOT_PROMOTED,
+    PACEMAKER_UNKNOWN,
+    RESOURCE_STOPPED,
+    STOPPED,
+    UNCLEAN,
+)
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, protection_findings, with_reason
 from corotui.monitor.pacemaker_checks.instances import instance_findings
 from corotui.monitor.pacemaker_checks.nodes import general_findings, split_findings
@@ -36,7 +44,7 @@ _SETTINGS = {
 
 
 def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
-    """Yield Pacemaker's problems, except those that are symptoms of a corosync fault."""
+    """Yield Pacemaker's problems."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     if state is None:
         return
@@ -66,10 +74,11 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
             continue
         if not finding.code.startswith("resource-"):
             yield finding
+        elif finding.code == FAILED:
+            is_outage = any(service.state is ServiceState.DOWN for service in state.services)
+            yield replace(finding, severity=Severity.ERROR) if is_outage else finding
         elif context.ring.quorate and not context.has_error:
-            is_outage = finding.code in ("resource-stopped", "resource-not-promoted")
-            if finding.code == "resource-failed":
-                is_outage = any(service.state is ServiceState.DOWN for service in state.services)
+            is_outage = finding.code in (RESOURCE_STOPPED, NOT_PROMOTED)
             yield replace(finding, severity=Severity.ERROR) if is_outage else finding
 
 
@@ -96,10 +105,12 @@ def explained(
     """
     findings = [with_reason(view, finding, surplus) for finding in general]
     outages: list[Finding] = []
+    waiting: list[Finding] = []
     for outage in find_outages(view):
         obstacles = outage.explanation.obstacles
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
         if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
+            waiting.append(_as_waiting(outage_finding(view, outage)))
             continue
         if is_loss_of_node(view, outage):
             continue
@@ -125,7 +136,12 @@ def explained(
     else:
         found = [*shutdowns, *findings, *outages, *protection]
         protection += (*instance_findings(view, found), *health.unsettled_findings(view, found))
-    return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED]]
+    return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED], *waiting]
+
+
+def _as_waiting(finding: Finding) -> Finding:
+    """Return the finding for a resource that is down without a fault of its own. Its cause has the fix."""
+    return replace(finding, about=(Subject(Part.PLACEMENT),), remedies=())
 
 
 def _with_pending_recovery(outage: ServiceOutage, finding: Finding, others: Sequence[Finding]) -> Finding:

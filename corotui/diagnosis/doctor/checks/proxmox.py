@@ -34,7 +34,6 @@ _WAIT_FOR_MOUNT = (
 )
 _WRONG_ADDRESS = "Proxmox VE sends migrations, consoles and API requests for this node to that address."
 _DAEMON_CODES = (pmxcfs.STOPPED, pmxcfs.FROZEN, pmxcfs.OUT_OF_SYNC)
-_CONSEQUENCES = (pmxcfs.READ_ONLY, pmxcfs.SYNCING)
 
 
 def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
@@ -275,12 +274,12 @@ def _restart(context: DiagnosisContext, node: NodeEvidence, verb: str) -> Remedy
 
 
 def other_faults(context: DiagnosisContext) -> Iterator[Finding]:
-    """Yield the remaining pmxcfs findings of `corotui status`, except for mere consequences of a corosync fault."""
+    """Yield the remaining pmxcfs findings of `corotui status`. A synchronization ends by itself."""
     for finding in context.ring.findings:
         if finding.code == pmxcfs.CONF_DIFFERS:
             if not any(earlier.code == pmxcfs.CONF_DIFFERS for earlier in context.found):
                 yield replace(finding, why=pmxcfs.EDIT_IS_LOST, remedies=_publish(context))
-        elif finding.code in pmxcfs.CODES and finding.code not in (*_DAEMON_CODES, *_CONSEQUENCES):
+        elif finding.code in pmxcfs.CODES and finding.code not in (*_DAEMON_CODES, pmxcfs.SYNCING):
             yield finding
 
 

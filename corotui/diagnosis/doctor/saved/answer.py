@@ -51,12 +51,17 @@ def limits_of(case: SavedCase, checked: CheckedInput, findings: Sequence[Finding
 
 def first_step(findings: Sequence[Finding], limits: InputLimits) -> Guidance:
     """Return the step that removes the first problem, if the input shows its cause."""
-    if limits.asks_for_input:
+    steps = [finding for finding in findings if _has_step(finding)]
+    if limits.asks_for_input or not steps:
         return NO_GUIDANCE
-    for finding in findings:
-        if finding.remedies and finding.severity is not Severity.INFO and finding.role is not Role.RISK:
-            return Guidance(finding=finding)
-    return NO_GUIDANCE
+    for effect in steps:
+        if effect.cause == steps[0].key and not steps[0].may_hide(effect):
+            return Guidance(finding=effect)
+    return Guidance(finding=steps[0])
+
+
+def _has_step(finding: Finding) -> bool:
+    return bool(finding.remedies) and finding.severity is not Severity.INFO and finding.role is not Role.RISK
 
 
 def _is_setting(findings: Sequence[Finding], parts: PartResults) -> bool:

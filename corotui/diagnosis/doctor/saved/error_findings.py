@@ -34,7 +34,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
         manual = "Correct what the message reports."
         if error.message.author is Author.STACK:
             manual += " Then run `corotui doctor HOST` to check the cluster."
-        remedies = (Remedy("remove the cause", manual=manual),) if error.gives_reason else ()
+        remedies = (Remedy("remove the cause", manual=manual, is_general=True),) if error.gives_reason else ()
     if failure is not None and error.gives_reason and failure.resource:
         sentences.append(f"The {failure.action or 'operation'} of {failure.resource} then failed.")
     evidence = [Evidence(other.quote, other.host or None, other.speaker) for other in further[:_MAX_FURTHER]]
@@ -70,4 +70,5 @@ def entry_remedies(entry: Message) -> tuple[Remedy, ...]:
 def retry_remedy(resource: str) -> Remedy:
     """Return the steps after a failure of a resource whose configuration is not known."""
     cleanup = command("crm_resource", "--cleanup", "-r", resource)
-    return Remedy(f"remove the cause, then let Pacemaker retry {resource}", manual=f"Run `{cleanup}` on a node.")
+    title = f"remove the cause, then let Pacemaker retry {resource}"
+    return Remedy(title, manual=f"Run `{cleanup}` on a node.", is_general=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.finding import Finding, Severity, has_better_fix
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.saved.subjects import with_short_names
@@ -33,7 +33,7 @@ def assessed(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     ranked = []
     for finding in linked:
         if finding.cause:
-            ranked.append((_position(finding, has_effects=False), _as_effect(finding)))
+            ranked.append((_position(finding, has_effects=False), _as_effect(finding, linked)))
             continue
         own = effects.pop((finding.code, finding.node, finding.place), [])
         root = _as_cause(finding, own)
@@ -41,9 +41,11 @@ def assessed(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     return tuple(finding for _, finding in sorted(ranked, key=lambda pair: pair[0]))
 
 
-def _as_effect(finding: Finding) -> Finding:
+def _as_effect(finding: Finding, linked: Sequence[Finding]) -> Finding:
     has_own_step = finding.severity is not Severity.ERROR or finding.about[0].part in _NEED_OWN_STEP
-    return finding if has_own_step else replace(finding, remedies=())
+    if has_own_step or has_better_fix(finding, linked):
+        return finding
+    return replace(finding, remedies=())
 
 
 def _as_cause(finding: Finding, effects: Sequence[Finding]) -> Finding:
