@@ -13,23 +13,16 @@ from corotui.changes.fix.result import new_symptoms, still_present, unsolved
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding, PacemakerChange
-from corotui.diagnosis.doctor.assess.incidents import RECENT, missing_logs, unread_logs
+from corotui.diagnosis.doctor.assess.incidents import RECENT
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.collect.gather import past_logs
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
-from corotui.diagnosis.doctor.saved.past_time import SECONDS_BEFORE, diagnose_past, examined_period, incident_at
-from corotui.diagnosis.incidents.live import find_incidents
 from corotui.directory.directory import Directory
-from corotui.errors import CorotuiError, WorkError, is_known_error, known_errors
-from corotui.monitor import query as ring_query
-from corotui.monitor.expected import names_from_conf
+from corotui.errors import WorkError
 from corotui.monitor.health import Health
-from corotui.monitor.history.store import latest_events
 from corotui.ssh.fanout import Shells
 from corotui.workflow.examiner import Examiner
 from corotui.workflow.failed_fixes import record_failed_fix
-from corotui.workflow.incidents import with_diagnoses
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -87,30 +80,12 @@ class Doctor(Operations):
         self.store.update(doctor=diagnosis.findings, evidence=diagnosis.evidence, diagnosis=shown)
 
     async def _explain_past(self, at: float) -> None:
-        """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""
+        from corotui.workflow.past_diagnosis import diagnose_time  # a healthy cluster never needs the search
+
         async with self.store.busy("reading the nodes' logs"):
             shells = await self.shells.opening()
-            names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            incident = None
-            try:
-                report = await find_incidents(shells, at - SECONDS_BEFORE, names, focus=None)
-                report = await with_diagnoses(report, self.directory, self.state.ring_events)
-            except (CorotuiError, ExceptionGroup) as error:
-                if not is_known_error(error):
-                    raise
-                missing = [unread_logs(f"No log could be searched for incidents: {known_errors(error)[0].what}")]
-            else:
-                report = await with_diagnoses(report, self.directory, self.state.ring_events)
-                incident = incident_at(at, report.incidents)
-                missing = missing_logs(report, at)
-            since, until = examined_period(at, incident)
-            events = await asyncio.to_thread(latest_events, self.directory, since)
-            logs = await past_logs(shells, since, until)
-            if not names:  # the logs use node IDs, and there is no corosync.conf to map them to names
-                views = (await ring_query.query_ring(shells, self.expected_ring)).nodes
-                names = {view.node_id: view.name for view in views if view.node_id is not None}
-            findings = diagnose_past(at, [event for event in events if event.at <= until], logs, names, incident)
-            self.store.update(doctor=(*findings, *missing))
+            findings = await diagnose_time(at, shells, self.state, self.directory, self.expected_ring)
+            self.store.update(doctor=findings)
 
     async def verify_fix(self, fixed: Sequence[Finding], *, continues: bool = False) -> None:
         """Repeat the diagnosis for up to 30 s until the findings are gone, because nodes take seconds to rejoin.

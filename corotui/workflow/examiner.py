@@ -20,7 +20,6 @@ from corotui.diagnosis.doctor.diagnose import diagnose, preliminary_findings
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
-from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import find_unfinished
@@ -35,13 +34,12 @@ from corotui.ssh.fanout import Shells
 from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.declarations import forget_declarations, read_declarations
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes
-from corotui.workflow.incidents import with_diagnoses
+from corotui.workflow.log_search import LOG_TIMEOUT, LogSearch
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
+from corotui.workflow.stored_diagnoses import with_diagnoses
 
-_LOG_TIMEOUT = 20.0
-"""Seconds for which the search for incidents may run on a node, and may outlast the diagnosis."""
 _PRELIMINARY_AFTER = 1.0
 """Seconds after which a slow search causes a preliminary result. The final result usually repeats it."""
 _LOG_GRACE = 7.0
@@ -64,6 +62,8 @@ class Examiner(Operations):
     """True if the operator has asked for a fix by name, so that an earlier failure does not withdraw it."""
     may_log_in: bool = True
     """False if the qnetd host must not be examined. Repeated logins that are refused lock accounts."""
+    spares_slow_nodes: bool = False
+    """True if the logs of a node that may be overloaded are not searched."""
     logs: IncidentReport = field(default=_NO_INCIDENTS, init=False)
     """The incidents and changes that the last search has found."""
     _unread_nodes: frozenset[str] = field(default=frozenset(), init=False)
@@ -76,34 +76,35 @@ class Examiner(Operations):
     async def diagnose(self, shells: Shells, period: float, *, is_urgent: bool) -> Diagnosis:
         """Diagnose the present, and search the last `period` seconds of the logs for incidents.
 
-        The search starts after the first evidence, which it would otherwise delay. If `is_urgent`, an error does not
-        wait for a slow search.
+        The search starts after the first evidence, which it would otherwise delay. If `is_urgent`, it runs only for a
+        finding or a sign of an incident, and an error does not wait for a slow search.
         """
         self.logs = _NO_INCIDENTS
         self._preliminary = ""
-        has_result = asyncio.Event()
-        slow_nodes = SlowNodePolicy()
+        names = names_from_conf(self.state.conf, self.state.cluster.nodes)
+        # Whether a failed fix is offered again depends on what was changed since.
+        is_required = not is_urgent or bool(read_failed_fixes(self.directory))
+        search = LogSearch(shells, period, names, is_required, self.spares_slow_nodes)
 
-        async def search() -> IncidentReport:
-            await has_result.wait()
-            names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            since = time.time() - period
-            found = await find_incidents(shells, since, names, timeout=_LOG_TIMEOUT, focus=None, slow_nodes=slow_nodes)
-            return await with_diagnoses(found, self.directory, self.state.ring_events)
+        async def read_logs() -> IncidentReport | None:
+            found = await search.run()
+            return found and await with_diagnoses(found, self.directory, self.state.ring_events)
 
-        reading = asyncio.create_task(search())
+        reading = asyncio.create_task(read_logs())
         try:
-            case, early = await self._examine(shells, on_early=has_result.set)
+            case, early = await self._examine(
+                shells, on_result=lambda found: search.consider(found.findings, found.nodes)
+            )
             self.show(early)
-            has_result.set()
+            search.consider(early.findings, early.evidence, is_final=True)
             await asyncio.wait([reading], timeout=_PRELIMINARY_AFTER)
             if not reading.done():
                 problems = [finding for finding in early.findings if finding.code != PEERS_NOT_CHECKED]
                 first = problems[0].what if problems else "No current problem. Searching the logs for incidents."
                 self._report_preliminary(first)
             has_error = any(finding.severity is Severity.ERROR for finding in early.findings)
-            await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else _LOG_TIMEOUT)
-            slow_nodes.give_up.request()
+            await asyncio.wait([reading], timeout=_LOG_GRACE if is_urgent and has_error else LOG_TIMEOUT)
+            search.give_up.request()
             await asyncio.wait([reading], timeout=_ANALYSIS_GRACE)
             self._use_logs(reading, early)
         finally:
@@ -113,7 +114,7 @@ class Examiner(Operations):
 
     async def examine(self, shells: Shells) -> tuple[Case, Diagnosis]:
         """Query only the nodes. Pass the result to `conclude`, which uses the logs of the last search."""
-        case, early = await self._examine(shells, on_early=lambda: None)
+        case, early = await self._examine(shells, on_result=lambda _: None)
         assessment = await asyncio.to_thread(diagnose, case)
         return case, replace(early, findings=assessment.findings)
 
@@ -132,7 +133,7 @@ class Examiner(Operations):
         self.show(diagnosis)
         return diagnosis
 
-    async def _examine(self, shells: Shells, on_early: Callable[[], None]) -> tuple[Case, Diagnosis]:
+    async def _examine(self, shells: Shells, on_result: Callable[[Examination], None]) -> tuple[Case, Diagnosis]:
         state = self.state
         began = Diagnosis(time.time(), frozenset() if state.ring is None else symptoms_of(state.ring))
 
@@ -147,7 +148,7 @@ class Examiner(Operations):
             self.show(diagnosis)
             if found.findings and diagnosis.findings:
                 self._report_preliminary(diagnosis.findings[0].what)
-                on_early()
+                on_result(found)
 
         examination = examine(
             shells,
@@ -162,7 +163,7 @@ class Examiner(Operations):
             declared=read_declarations(self.directory),
             stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
             early=show_early,
-            on_gathered=on_early,
+            on_evidence=on_result,
         )
         with noting_gaps(log):
             found = await examination
@@ -189,13 +190,16 @@ class Examiner(Operations):
             self.report(Note(text=f"Preliminary result: {what}"))
         self._preliminary = what
 
-    def _use_logs(self, reading: asyncio.Task[IncidentReport], diagnosis: Diagnosis) -> None:
+    def _use_logs(self, reading: asyncio.Task[IncidentReport | None], diagnosis: Diagnosis) -> None:
         """Keep the incidents that were found, and report which logs could not be read."""
         reachable = [node.name for node in diagnosis.evidence if node.reachable]
         failure = reading.exception() if reading.done() else None
         if failure is not None and not is_known_error(failure):
             raise failure
         report = reading.result() if reading.done() and failure is None else _NO_INCIDENTS
+        if report is None:  # nothing has happened
+            self._unread_nodes = frozenset()
+            return
         self.logs = report
         read = [logs.node for logs in report.nodes if logs.sources]
         if unread := [name for name in reachable if name not in read]:

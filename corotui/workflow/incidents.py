@@ -8,14 +8,12 @@ from collections.abc import Sequence
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.assess.stored.for_incidents import EARLY_DIAGNOSIS, with_kept_causes
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
 from corotui.directory.directory import Directory
 from corotui.monitor.expected import names_from_conf
-from corotui.monitor.history.store import latest_events, stored_readings
-from corotui.monitor.model import RingEvent
+from corotui.monitor.history.store import stored_readings
 from corotui.monitor.stability.activity import LOAD_DELAY, read_activity
 from corotui.monitor.stability.model import Period, RingReading
 from corotui.monitor.stability.observation import Observation
@@ -23,15 +21,7 @@ from corotui.ssh.fanout import on_nodes
 from corotui.stack.pacemaker.query import fetch_state_and_cib
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-
-
-async def with_diagnoses(report: IncidentReport, directory: Directory, shown: Sequence[RingEvent]) -> IncidentReport:
-    """Return the report with what was diagnosed during its incidents. `shown` are the running monitor's events."""
-    starts = [*(item.start for item in report.incidents), *(item.first for item in report.link_failures)]
-    if not starts:
-        return report
-    stored = await asyncio.to_thread(latest_events, directory, min(starts) - EARLY_DIAGNOSIS)
-    return with_kept_causes(report, (*stored, *shown))
+from corotui.workflow.stored_diagnoses import with_diagnoses
 
 
 @dataclass

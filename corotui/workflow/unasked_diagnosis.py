@@ -2,7 +2,7 @@
 
 This is not an operation: it blocks no key, and any operation cancels it. It never logs in or prompts, because it uses
 only the connections that the monitor has. So it does not examine the qnetd host. It runs no resource agent and no fence
-agent.
+agent, and does not search the logs of a node whose tools have timed out.
 """
 
 from __future__ import annotations
@@ -124,7 +124,9 @@ class UnaskedDiagnosis(Operations):
         from corotui.diagnosis.doctor.examine import Agents
         from corotui.workflow.examiner import Examiner
 
-        examiner = Examiner(self.store, self.directory, self._show, ignore_event, Agents.NONE, may_log_in=False)
+        examiner = Examiner(
+            self.store, self.directory, self._show, ignore_event, Agents.NONE, may_log_in=False, spares_slow_nodes=True
+        )
         # A fault began after the cluster was last healthy. Without this limit, each new fault would cost more.
         period = min(RECENT, time.time() - self._healthy_at + LAST_HOUR)
         await examiner.diagnose(await self.shells.connected(), period, is_urgent=True)

@@ -103,7 +103,7 @@ async def examine(
     declared: Mapping[str, float] | None = None,
     stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
-    on_gathered: Callable[[], None] = lambda: None,
+    on_evidence: Callable[[Examination], None] = _ignore,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
     """Query all nodes and diagnose the cluster.
@@ -114,7 +114,7 @@ async def examine(
 
     An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
     corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
-    while a slow node has not responded. `on_gathered` is called once all nodes have answered the first queries.
+    while a slow node has not responded. `on_evidence` receives the findings after each round of queries.
 
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
     compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
@@ -143,6 +143,8 @@ async def examine(
         if not all(node.reachable for node in nodes):
             context = replace(context, history=await asyncio.to_thread(read_history), declared=declared or {})
         assessment = await asyncio.to_thread(diagnose, case_of(context))
+        if not any(node.is_pending for node in nodes):
+            on_evidence(Examination(assessment.findings, context.nodes))
         return context, assessment.findings
 
     async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
@@ -192,7 +194,6 @@ async def examine(
     gathered = await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial)
     candidates = [node.name for node in gathered if node.view.has_pacemaker and node.view.is_responding]
     async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
-        on_gathered()
         return await conclude(gathered, started)
 
 

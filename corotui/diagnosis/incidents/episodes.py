@@ -48,6 +48,14 @@ _CRASH_KINDS = frozenset(
     {LogKind.COROSYNC_FAILED, LogKind.COROSYNC_KILLED, LogKind.COROSYNC_CONNECTION_LOST, LogKind.KERNEL_PANIC}
 )
 _STOP_KINDS = frozenset({LogKind.PACEMAKER_STOPPING, LogKind.COROSYNC_STOPPING, LogKind.SHUTDOWN})
+_LOSS_KINDS = frozenset({LogKind.TOKEN_LOST, LogKind.QUORUM_LOST, LogKind.NODE_LOST, LogKind.RECEIVE_FAILED})
+SIGNAL_KINDS = frozenset(
+    {
+        *(*FENCE_KINDS, *SELF_RESET_KINDS, *_CRASH_KINDS, *_STOP_KINDS, *_LOSS_KINDS),
+        *(LogKind.MEMBERSHIP, LogKind.UNIT_STOPPING, LogKind.UNIT_DIED, LogKind.DAEMON_DIED, LogKind.RESOURCE_ACTION),
+    }
+)
+"""The kinds of the events that can be a signal by themselves."""
 _START_KINDS = (LogKind.COROSYNC_STARTED, LogKind.PACEMAKER_STARTED)
 _FENCE_SUCCESS_KINDS = frozenset(
     {LogKind.FENCE_CONFIRMED_MANUALLY, LogKind.FENCE_WATCHDOG_ASSUMED, LogKind.PVE_FENCE_CONFIRMED}
@@ -185,13 +193,18 @@ def _is_end_of_last_node(index: EventIndex, episode: Episode) -> bool:
 
 
 def _signal(index: EventIndex, event: LogEvent) -> Signal | None:
+    return Signal.RESOURCE if index.is_new_failure(event) else signal_of(event)
+
+
+def signal_of(event: LogEvent) -> Signal | None:
+    """Return the signal that an event is by itself. Whether an action's failure is new depends on the other events."""
     kind = event.kind
+    if kind not in SIGNAL_KINDS:
+        return None
     if kind in FENCE_KINDS:
         is_anonymous = kind is LogKind.FENCE_DELAYED and not event.target  # before 2.0.2
         return None if is_anonymous else Signal.FENCE
-    if kind in (LogKind.TOKEN_LOST, LogKind.QUORUM_LOST, LogKind.NODE_LOST, LogKind.RECEIVE_FAILED) or (
-        kind is LogKind.MEMBERSHIP and event.left
-    ):
+    if kind in _LOSS_KINDS or (kind is LogKind.MEMBERSHIP and event.left):
         return Signal.LOSS
     if kind in _STOP_KINDS or (kind is LogKind.UNIT_STOPPING and event.unit in CLUSTER_UNITS):
         return Signal.STOP
@@ -200,7 +213,7 @@ def _signal(index: EventIndex, event: LogEvent) -> Signal | None:
     if kind is LogKind.UNIT_DIED and event.unit in CLUSTER_UNITS:
         return Signal.CRASH
     # The scheduler repeats old failures in every transition, but it plans a recovery only for a new failure.
-    if index.is_new_failure(event) or (kind is LogKind.RESOURCE_ACTION and event.action == "recover"):
+    if kind is LogKind.RESOURCE_ACTION and event.action == "recover":
         return Signal.RESOURCE
     return None
 

@@ -24,6 +24,7 @@ from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.live_activity import ReadReadings, with_activity
 from corotui.diagnosis.incidents.live_errors import with_last_errors
 from corotui.diagnosis.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
+from corotui.diagnosis.incidents.quiet_period import MARGIN
 from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
 from corotui.diagnosis.incidents.verification import verify_on_nodes
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
@@ -53,7 +54,6 @@ _MAX_BYTES = 64 << 20
 _TIMEOUT = 180.0
 _FIRST_NOTICE = 3.0  # seconds after which the nodes that have not responded are reported
 _NEXT_NOTICE = 20.0
-_MARGIN = 3600  # seconds that are read before the period, to find the beginning of an incident
 _PHRASES = (*KEY_PHRASES, "Journal started")  # in a container, the latter is the first line of a boot
 _SCRIPT = read_script("corotui.diagnosis.incidents", "collect.sh")
 _BOOT = regex(rb"([0-9a-f]{32}) \D*([\d-]{10} [\d:]{8}) \D*([\d-]{10} [\d:]{8})")
@@ -142,7 +142,7 @@ def seconds_ahead(logs: LogSet) -> float:
 async def _collect_nodes(
     shells: Shells, since: float, timeout: float | None, purpose: Purpose, slow_nodes: SlowNodePolicy
 ) -> list[NodeEvents]:
-    age = max(0, int(time.time() - since)) + _MARGIN
+    age = max(0, int(time.time() - since)) + MARGIN
     pending = list(shells.ok)
 
     async def attempt(shell: Shell) -> NodeEvents | CorotuiError:

@@ -15,6 +15,11 @@ from corotui.stack.logs.model import LogEvent
 from corotui.stack.logs.parser import duration_seconds
 
 PROMOTED_ROLES = ("Promoted", "Master")
+FAILURE_KINDS = (
+    *(LogKind.OPERATION_RESULT, LogKind.OPERATION_FAILED),
+    *(LogKind.PACEMAKER_STOPPING, LogKind.PACEMAKER_STARTED, LogKind.BOOT),
+)
+"""The kinds of the events from which `new_failures` finds all failures."""
 _PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
 _ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
 _FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")

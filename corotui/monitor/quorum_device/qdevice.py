@@ -233,7 +233,11 @@ device_tool() {
 device_is_connecting() { printf '%s\n' "$device_status" | grep -q '^State:.*Connecting'; }
 device_status=
 silent= # an earlier timeout of another tool says nothing about the daemon
-device_map=$(ask corosync-cmapctl quorum.device.)
+device_map=
+if command -v corosync-qdevice >/dev/null 2>&1 || [ -e /etc/corosync/qdevice/net/nssdb ] ||
+    { [ -f /etc/corosync/corosync.conf ] && grep -qs device /etc/corosync/corosync.conf; }; then
+    device_map=$(ask corosync-cmapctl quorum.device.)
+fi
 case $device_map in *quorum.device.* | *CS_ERR*) ;; *) device_map= ;; esac
 section device-unit device_unit
 if [ -n "$device_map" ] || [ -e /etc/corosync/qdevice/net/nssdb ]; then

@@ -75,7 +75,9 @@ if [ -n "$pacemaker_pids" ]; then
     section status read_status
     case $failure in "" | 124) ;; *) section error status_error ;; esac
     case $status in *"<current_dc present=\"true"*) section cib answer_of 15 cibadmin -Q ;; esac
-    case $status in *standby=\"true\"* | *maintenance*=\"true\"*) section earlier earlier ;; esac
+    case $status in
+    *'standby="true"'* | *'maintenance="true"'* | *'maintenance-mode="true"'*) section earlier earlier ;;
+    esac
 fi
 """,
     name="pacemaker",
