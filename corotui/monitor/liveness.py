@@ -44,6 +44,7 @@ class LifeProbes:
     """A resource on one of the other nodes that still has a replication connection to it."""
     unread: tuple[Unread, ...] = ()
     """The probes that could not be made."""
+    is_ping_unread: bool = False
 
 
 @dataclass(frozen=True, slots=True)

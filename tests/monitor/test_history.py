@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import shutil
 import sqlite3
 import stat
@@ -17,6 +18,7 @@ import pytest
 
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.directory import Directory
 from corotui.monitor import suspensions
 from corotui.monitor.events.from_logs import LoggedEvents
@@ -495,3 +497,14 @@ def test_outage_from_a_log_that_was_erased_since_is_not_shortened() -> None:
 
     assert LoggedEvents((started(1),)).merged([started(25)]) == [started(25)]
     assert LoggedEvents((started(25),)).merged([started(1)]) == [started(25)]
+
+
+def test_quorum_that_was_not_read_is_not_stored_as_lost() -> None:
+    views = []
+    for view in ring().nodes:
+        gap = QueryGap(view.name, Topic.QUORUM, ToolFailure("corosync-quorumtool", FailureKind.FAILED))
+        views.append(replace(view, ring_id="", quorate=False, total_votes=None, quorum=None, gaps=(gap,)))
+    sample = make_sample(ring(*views), EXPECTED, NOW)
+    stored = ring_of(replace(sample, state=json.loads(json.dumps(sample.state))))
+    assert not stored.is_quorum_known
+    assert changes_in_gap(ring(), stored, NOW) == ()

@@ -85,3 +85,12 @@ def test_command_stays_within_its_budget(cluster, line):
         if not excess:
             break
     assert not excess
+
+
+def test_failure_that_has_left_only_log_lines_is_still_found(cluster):
+    """The doctor's budget is that of a quiet cluster. This runs last, because the cluster is not quiet afterwards."""
+    inside(cluster, "node1", "kill -KILL $(pidof pacemaker-execd)")
+    inside(cluster, "node1", "timeout 60 sh -c 'until journalctl | grep -q Respawning; do sleep 1; done'")
+    running_resources(cluster, "node1", ["node1"])
+    findings = json.loads(corotui("doctor", cluster.directory, "--json").stdout)["findings"]
+    assert "incident" in [finding["code"] for finding in findings]

@@ -28,6 +28,8 @@ _END = "end of the journal"
 _NEW_MACHINE = "new"
 _OLDER_LINES = "older"
 _KINDS = {*SIGNAL_KINDS, *FAILURE_KINDS, LogKind.COROSYNC_SKIPPED}
+PHRASES = (*phrases_of(_KINDS), _BOOT, _END)
+"""A node sends only the lines that have one of these."""
 
 # The caller sets `phrases` and `matches`. The first line says why the journal has the whole period. Without the last
 # line, a tool has failed. Any user can log with a daemon's tag, but such a line only causes a search.
@@ -55,7 +57,7 @@ fi
 
 async def is_quiet(shells: Shells, period: float) -> bool:
     """True if the journal of each node has the last `period` seconds, and no sign of a failure in them."""
-    phrases = "\n".join((*phrases_of(_KINDS), _BOOT, _END))
+    phrases = "\n".join(PHRASES)
     programs = [program for program in PROGRAMS if phrases_of(_KINDS, (program,))]
     matches = " ".join(f"SYSLOG_IDENTIFIER={program}" for program in (*programs, "systemd-journald"))
     variables = f"phrases={command(phrases)}\nmatches={command(matches)}\n"

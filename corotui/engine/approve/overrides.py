@@ -75,10 +75,12 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="If a stop has failed, fix its cause and run `corotui cleanup`. Otherwise check for an "
             "order constraint that makes the stop wait for a blocked resource or for a demotion.",
         )
-    for risk in impact.risks:
-        if risk.severity is Severity.ERROR:
-            next_step = f"{risk.advice} To accept the risk, use --allow-finding {risk.code}."
-            yield Refusal(risk.code, risk.message, next_step=next_step, override=Override.FINDING)
+    risks = [risk for risk in impact.risks if risk.severity is Severity.ERROR]
+    for number, risk in enumerate(risks, 1):
+        next_step = risk.advice
+        if not any(later.code == risk.code for later in risks[number:]):  # one flag accepts all risks with its code
+            next_step += f" To accept the risk, use --allow-finding {risk.code}."
+        yield Refusal(risk.code, risk.message, next_step=next_step, override=Override.FINDING)
     if losses := [f"{describe_data(item)}." for item in impact.data if item.may_lose_data]:
         next_step = f"Run `corotui status` to see the replication. To accept the risk, use --allow-finding {DATA_LOSS}."
         yield Refusal(DATA_LOSS, " ".join(losses), next_step=next_step, override=Override.FINDING)

@@ -22,6 +22,7 @@ from typing import Any, Final, Self, TypeVar
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
@@ -78,7 +79,12 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
         link_metrics = [[link.pop(key) for link in view["links"]] for key in _LINK_METRICS]
         figures.append([age, *node_metrics, *link_metrics])
         views.append(view)
-    state = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
+    state: dict[str, Any] = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
+    # The fields of what was not read have their defaults, which would look like a lost quorum or a missing link.
+    if unread := [
+        [gap.node, gap.topic, gap.failure.tool, gap.failure.kind] for node in ring.nodes for gap in node.gaps
+    ]:
+        state["unread"] = unread
     digest = hashlib.sha256(json.dumps(state).encode()).digest()
     return RingSample(at, state, int.from_bytes(digest[:8], "big") >> 1, figures)
 
@@ -92,9 +98,14 @@ def ring_of(sample: RingSample) -> Ring:
 
 def views_of(sample: RingSample) -> list[NodeView]:
     """Return the view of each node in a sample."""
-    return [
-        _view(view, figures, sample.at) for view, figures in zip(sample.state["nodes"], sample.figures, strict=True)
-    ]
+    unread: dict[str, list[QueryGap]] = {}
+    for node, topic, tool, kind in sample.state.get("unread", ()):
+        unread.setdefault(node, []).append(QueryGap(node, Topic(topic), ToolFailure(tool, FailureKind(kind))))
+    views = []
+    for state, figures in zip(sample.state["nodes"], sample.figures, strict=True):
+        view = _view(state, figures, sample.at)
+        views.append(replace(view, gaps=tuple(unread.get(view.name, ()))))
+    return views
 
 
 def _view(state: Mapping[str, Any], figures: Sequence[Any], at: float) -> NodeView:

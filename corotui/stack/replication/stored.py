@@ -15,7 +15,15 @@ from corotui.cluster.gaps import Topic
 from corotui.cluster.reading import Absent, Unread
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_section, read_text, text_seen
+from corotui.ssh.remote_script import (
+    MISSING_SECTION,
+    FramedScript,
+    OutputSection,
+    read_script,
+    read_section,
+    read_text,
+    text_seen,
+)
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib
@@ -116,6 +124,8 @@ class UnreadData:
     node: str
     """The node's name in Pacemaker."""
     reason: str = ""
+    tool: str = ""
+    """The program that has failed, if the failure says nothing about the files."""
 
     def describe(self) -> str:
         """Return a clause that says what could not be read."""
@@ -223,17 +233,23 @@ def _read(database: Database, node: str, sections: Mapping[str, OutputSection]) 
             return UnreadData(database, node, _FAILURES[line])
     data = read_section(sections, name, parse)
     if isinstance(data, Unread):
-        return UnreadData(database, node, data.reason)
+        return UnreadData(database, node, data.reason, _failed_tool(sections, name))
     if isinstance(data, Absent):
         data = StoredData(database, node, DataState.MISSING if node in database.held_nodes else DataState.UNKNOWN)
     if data.state is DataState.RUNNING:
         return data
     jobs = read_text(sections, "jobs")
     if isinstance(jobs, Unread):  # a unit may be rewriting the files
-        return UnreadData(database, node, jobs.reason)
+        return UnreadData(database, node, jobs.reason, _failed_tool(sections, "jobs"))
     if any(map(_may_repair, jobs.split())):
         return StoredData(database, node)
     return data
+
+
+def _failed_tool(sections: Mapping[str, OutputSection], name: str) -> str:
+    """The programs that read the files run inside chroot, so its failure may be theirs."""
+    tools = [failure.tool for failure in sections.get(name, MISSING_SECTION).failures]
+    return "" if not tools or "chroot" in tools else tools[0]
 
 
 def _may_repair(unit: str) -> bool:

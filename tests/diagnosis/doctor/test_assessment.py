@@ -215,3 +215,38 @@ def test_hold_explains_only_the_lost_redundancy_of_its_own_resource(place: str, 
     hold = Finding(Severity.WARNING, "repair-hold", "", "node2", breaks=(Subject(Part.REDUNDANCY, "db"),))
     exposed = Finding(Severity.WARNING, "resource-no-failover", "", place=place)
     assert len(assess_findings([hold, exposed])) == count
+
+
+WAITING = error("resource-stopped", about=(Subject(Part.PLACEMENT),))
+FIX = (Remedy("open the port", commands=("true",)),)
+GENERAL = (Remedy("remove the cause", manual="Correct it.", is_general=True),)
+
+
+def test_loss_of_quorum_explains_what_waits_for_it() -> None:
+    found = error("majority-lost"), error("node-unclean", "b"), WAITING, warning("pmxcfs-read-only", "a")
+    assert outline(*found) == [("majority-lost", "problem"), ("node-unclean", "majority-lost")]
+
+
+@pytest.mark.parametrize("code", ["resource-failed", "pacemaker-stopped", "pmxcfs-stopped"])
+def test_loss_of_quorum_does_not_explain_why_something_has_failed(code: str) -> None:
+    assert (code, "problem") in outline(error("majority-lost"), error(code, "a"))
+
+
+def test_fault_that_quorum_has_survived_explains_nothing_behind_it() -> None:
+    qnetd, unclean = error("qnetd-unreachable"), error("node-unclean", "b")
+    assert ("node-unclean", "problem") in outline(qnetd, unclean)
+    assert ("node-unclean", "qnetd-unreachable") in outline(qnetd, error("majority-lost"), unclean)
+
+
+def test_waiting_resource_is_a_problem_if_nothing_explains_it() -> None:
+    assert outline(WAITING) == [("resource-stopped", "problem")]
+
+
+@pytest.mark.parametrize(
+    ("of_cause", "of_effect", "is_shown"),
+    [(FIX, FIX, False), (GENERAL, FIX, True), ((), FIX, True), (GENERAL, GENERAL, False), ((), (), False)],
+)
+def test_cause_hides_an_effect_only_with_a_fix_that_is_as_specific(of_cause, of_effect, is_shown: bool) -> None:
+    found = error("route-missing", "a", remedies=of_cause), warning("link-down", "a", remedies=of_effect)
+    shown = with_effects_folded(assess_findings(found), None)
+    assert [finding.code for finding in shown] == ["route-missing", *["link-down"] * is_shown]

@@ -36,7 +36,7 @@ Offer = Callable[[DiagnosisContext, Sequence[Finding], Finding], tuple[Remedy, .
 
 def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
     """Return the findings, with the reason in place of each remedy against which there is evidence."""
-    unprepared = data.nodes_to_repair_first(context)
+    unprepared = data.steps_before_start(context)
     is_split = any(finding.code == SPLIT_BRAIN for finding in findings)
     has_diverged = any(finding.code == DIVERGED for finding in findings)
     is_uncompared = bool(pending_merge(context).gap)
@@ -49,8 +49,8 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
             is_confirmation = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
             if is_confirmation and not remedy.is_automatic and not context.is_proxmox:
                 continue  # the commands that `status` prints would bypass the checks of the doctor's own fix
-            if remedy.starts_daemon and node in unprepared:
-                remedies.append(Remedy(f"first repair the database on {node}", node))
+            if remedy.starts_daemon and node is not None and node in unprepared:
+                remedies.append(Remedy(f"first {unprepared[node]}", node))
             elif remedy.is_automatic and is_split:  # it could merge partitions that have diverged
                 remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
             elif remedy.is_automatic and has_diverged:

@@ -77,13 +77,16 @@ def data_findings(context: DiagnosisContext) -> Iterator[Finding]:
         yield from _own_constraints(context, view, problems_in(context))
 
 
-def nodes_to_repair_first(context: DiagnosisContext) -> set[str]:
-    """Return the nodes on which Pacemaker must not start yet."""
-    nodes = {finding.node for finding in _unread_data(context) if finding.node}
+def steps_before_start(context: DiagnosisContext) -> dict[str, str]:
+    """Return the nodes on which Pacemaker must not start yet, each with what must happen first."""
+    steps = {}
+    for finding in _unread_data(context):
+        steps[finding.node or ""] = finding.remedies[0].title
     for problem in _open_problems(context, pacemaker_view(context)):
         if _delays_start(context, problem):
-            nodes.add(_node_of(context, problem.data).name)
-    return nodes
+            node = _node_of(context, problem.data).name
+            steps[node] = f"repair the database on {node}"
+    return steps
 
 
 def _open_problems(context: DiagnosisContext, view: PacemakerView | None) -> list[DataProblem]:
@@ -159,16 +162,23 @@ def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
             is_unchecked = not node.facts.pacemaker_running and bool(unchecked_starts([data], [data.node]))
             if not is_unchecked and data.node not in data.database.held_nodes:
                 continue
-            test = command("runuser", "-u", data.database.user, "--", f"{data.database.programs}/pg_controldata")
-            manual = f"Run `{test} {command(data.database.data)}` on {node.name}. {_IF_UNREADABLE}"
             yield Finding(
                 Severity.ERROR,
                 UNREAD,
                 f"{node.name} must not rejoin yet, because {data.describe()}.",
                 node=node.name,
                 why="If the database has crashed, Pacemaker would fence the node.",
-                remedies=(Remedy(f"make the data on {node.name} readable", node.name, manual=manual),),
+                remedies=(_reading_remedy(data, node.name),),
             )
+
+
+def _reading_remedy(data: UnreadData, node: str) -> Remedy:
+    if data.tool:
+        manual = f"corotui needs {data.tool} to check the database. Nothing shows that the data is damaged."
+        return Remedy(f"repair {data.tool} on {node}", node, manual=manual)
+    test = command("runuser", "-u", data.database.user, "--", f"{data.database.programs}/pg_controldata")
+    manual = f"Run `{test} {command(data.database.data)}` on {node}. {_IF_UNREADABLE}"
+    return Remedy(f"make the data on {node} readable", node, manual=manual)
 
 
 def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:

@@ -119,6 +119,8 @@ def offer_power(context: DiagnosisContext, _: Sequence[Finding], finding: Findin
         return finding.remedies
     if any(_liveness(context, name).state is LifeState.ALIVE for name in names):
         return finding.remedies
+    if any(node.life_probes and node.life_probes.is_ping_unread for node in context.nodes if node.name in names):
+        return (*finding.remedies, _power_on(context, names))  # a ping might have been answered
     return (_power_on(context, names), *finding.remedies)
 
 

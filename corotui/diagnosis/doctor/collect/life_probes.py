@@ -65,7 +65,7 @@ async def probe_missing(
         )
         answered = tried[name] if answers_here.get(name) else pings[name]
         if isinstance(answered, Unread):
-            probes[name] = replace(found, unread=(answered, *found.unread))
+            probes[name] = replace(found, unread=(answered, *found.unread), is_ping_unread=True)
         else:
             probes[name] = replace(found, pinged_address=answered)
     return probes
