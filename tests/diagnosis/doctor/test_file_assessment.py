@@ -297,3 +297,24 @@ def test_why_explains_an_exit_code_instead_of_looking_for_a_core_dump(tmp_path: 
     (tmp_path / "mail.txt").write_text(timed(EXITED.format(21)))
     answer = run("why", "--from", tmp_path / "mail.txt").out
     assert ["/var/lib/corosync" in answer, "coredumpctl" in answer] == [True, False]
+
+
+async def test_failure_of_an_unmanaged_resource_keeps_its_own_reason(tmp_path: Path) -> None:
+    status = crm_mon("db1 db2", quorum="with", resource="FAILED db1 (unmanaged)")
+    failure = "Failed Resource Actions:\n  * ip 10s-interval monitor on db1 returned 'error' (no such label)"
+    failure += " at Mon May  4 10:00:00 2020\n"
+    diagnosis = await diagnose(tmp_path, status, failure)
+    first = diagnosis.findings[0]
+    assert (first.code, "no such label" in first.what, "unmanaged" in first.what) == ("resource-failed", True, False)
+    assert "unmanaged" in first.why
+
+
+async def test_bare_quote_leaves_the_next_step_to_the_specific_fix_of_its_effect(tmp_path: Path) -> None:
+    status = crm_mon("db1 db2", quorum="with", resource="Started db1") + "  * ilo\t(stonith:fence_ilo4):\t Stopped\n"
+    failure = "Failed Resource Actions:\n  * ilo_start_0 on db1 'error' (1): call=9, status='complete', exitreason=''\n"
+    error = "\nwarning: fence_ilo4[71] stderr: [ ERROR: Failed: the handshake was rejected by the peer ]\n"
+    diagnosis = await diagnose(
+        tmp_path, status.replace("1 resource instance ", "2 resource instances "), failure, error
+    )
+    assert problems(diagnosis)[0] == "logged-error"
+    assert diagnosis.guidance.finding.code == "fence-device-down"

@@ -17,6 +17,7 @@ from corotui.changes.fix.result import still_present
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity, referring_to_doctor
+from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.cluster.model import ServiceChecks
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
@@ -38,10 +39,12 @@ from corotui.monitor.pacemaker_checks.codes import UNCLEAN
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
+from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status_xml import parse_status
+from corotui.stack.replication import stored
 from tests.support import overviews
 from tests.support.cibs import edited, without
 from tests.support.pacemaker_replay import load, replay
@@ -559,3 +562,21 @@ async def test_lost_node_is_not_powered_on_first_while_pacemaker_cannot_be_read(
     scene.status = ""
     step = await scene.guidance()
     assert step.finding.code == "pacemaker-unknown"
+
+
+async def test_power_is_not_the_first_advice_while_no_ping_was_sent(scene: Scene, monkeypatch) -> None:
+    lose_majority(scene)
+    with_ping = (await scene.guidance()).finding
+    monkeypatch.setattr("tests.support.pings.SILENT", "")
+    await scene.guidance()
+    without_ping = next(finding for finding in scene.found.findings if finding.key == with_ping.key)
+    assert with_ping.remedies[0] in without_ping.remedies[1:]
+
+
+async def test_failed_tool_is_not_taken_for_damaged_data(scene: Scene, monkeypatch) -> None:
+    failed = OutputSection("", 1, failures=(ToolFailure("systemctl", FailureKind.FAILED),))
+    read = stored._read
+    monkeypatch.setattr(stored, "_read", lambda data, node, sections: read(data, node, {**sections, "jobs": failed}))
+    scene.boot_without_daemons("node1", "stopped-standby")
+    step = await scene.guidance()
+    assert (step.finding.code, "systemctl" in step.title, scene.fixes) == ("data-unread", True, [])
