@@ -189,7 +189,7 @@ class Remedy:
     undo: str = ""
     """A sentence with the commands that revert the remedy. It is shown only together with `commands`."""
     is_general: bool = field(default=False, compare=False, metadata=NOT_STORED)
-    """True if it only says to remove whatever a message reports, because corotui does not know how."""
+    """True if it only says where to look, or to remove whatever a message reports."""
     backup_advice: str = field(default="", metadata=NOT_STORED)
     """Only for a remedy that saves what the other remedies could destroy: what to do if it fails."""
     withheld: Remedy | None = field(default=None, compare=False, metadata=NOT_STORED)
@@ -346,8 +346,8 @@ class Finding:
         return any(not remedy.is_general for remedy in self.remedies)
 
     def may_hide(self, effect: Finding) -> bool:
-        """False if the operator would lose a specific fix by seeing only this finding."""
-        return self.has_specific_fix or not effect.has_specific_fix
+        """False if the operator would lose a specific fix by seeing only this finding. The past has none."""
+        return self.has_specific_fix or effect.is_past or not effect.has_specific_fix
 
     def to_json(self) -> dict[str, object]:
         """Return the finding as a JSON object."""

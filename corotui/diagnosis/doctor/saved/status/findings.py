@@ -80,7 +80,7 @@ def _no_controller() -> Finding:
         "pacemaker-unknown",
         "Pacemaker has no designated controller (DC), so the states of nodes and resources are unknown.",
         why="This is normal only for about 20 s after Pacemaker starts.",
-        remedies=(Remedy("check Pacemaker", manual=manual),),
+        remedies=(Remedy("check Pacemaker", manual=manual, is_general=True),),
         about=(Subject(Part.PACEMAKER, SOME_NODE),),
     )
 
@@ -167,7 +167,8 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
     for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
         if names := [node.name for node in state.members if node.state == word]:
             what = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'} {word} in Pacemaker."
-            remedy = Remedy("check the node", manual=f"Run `systemctl status corosync pacemaker` on {names[0]}.")
+            manual = f"Run `systemctl status corosync pacemaker` on {names[0]}."
+            remedy = Remedy("check the node", manual=manual, is_general=True)
             about = subjects_on(map(comparable_name, names), Part.PACEMAKER)
             yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about)
     unclean = {node.name for node in state.nodes if node.unclean}
