@@ -8,7 +8,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
-from corotui.cluster.subject import Role, Subject
+from corotui.cluster.subject import Part, Role, Subject
 from corotui.conf.severity import Severity as Severity
 from corotui.strings import with_period
 
@@ -347,6 +347,8 @@ class Finding:
 
     def may_hide(self, effect: Finding) -> bool:
         """False if the operator would lose a specific fix by seeing only this finding. The past has none."""
+        if any(subject.part in (Part.NODE, Part.OPERATION) for subject in self.about):
+            return True  # during a boot or a test, the right step is to wait, and not to fix the effects
         return self.has_specific_fix or effect.is_past or not effect.has_specific_fix
 
     def to_json(self) -> dict[str, object]:

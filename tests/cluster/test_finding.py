@@ -71,5 +71,6 @@ def test_finding_json_contains_all_fields() -> None:
         "undo",
         "withheld",
         "backup_advice",
+        "is_general",
     }
     assert document["remedies"][0]["consequence"] == "none. Run false."

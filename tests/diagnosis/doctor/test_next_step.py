@@ -565,12 +565,16 @@ async def test_lost_node_is_not_powered_on_first_while_pacemaker_cannot_be_read(
 
 
 async def test_power_is_not_the_first_advice_while_no_ping_was_sent(scene: Scene, monkeypatch) -> None:
-    lose_majority(scene)
-    with_ping = (await scene.guidance()).finding
+    async def advice() -> tuple[Remedy, ...]:
+        await scene.guidance()
+        return next(finding.remedies for finding in scene.found.findings if finding.code == "node-unreachable")
+
+    remove_from_ring(scene.nodes, "node3")
+    scene.take_offline("node3", unclean="true")
+    scene.lose("node3")
+    power, *others = await advice()
     monkeypatch.setattr("tests.support.pings.SILENT", "")
-    await scene.guidance()
-    without_ping = next(finding for finding in scene.found.findings if finding.key == with_ping.key)
-    assert with_ping.remedies[0] in without_ping.remedies[1:]
+    assert (await advice()).index(power) == len(others) > 0
 
 
 async def test_failed_tool_is_not_taken_for_damaged_data(scene: Scene, monkeypatch) -> None:

@@ -224,7 +224,8 @@ def test_unclean_node_that_corosync_conf_lacks_is_to_be_removed(tools: Tools, ru
         "report.tar.xz",
     )
     document = run.json("doctor", "--from", path, code=exit_codes.FAILED)
-    assert errors(document) == [("node-unclean", "node4")]
+    assert errors(document) == [("node-unclean", "node4"), ("resource-stopped", "db")]
+    assert document["findings"][1]["caused_by"]["code"] == "node-unclean"
     assert "crm_node -R node4" in str(document["findings"][0])
     assert "--confirm" not in str(document)
 
