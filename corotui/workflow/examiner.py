@@ -16,6 +16,7 @@ from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.case import Case, OwnRecords
 from corotui.diagnosis.doctor.checks.dead_nodes import pacemaker_names
+from corotui.diagnosis.doctor.collect.gather import EvidenceQueries
 from corotui.diagnosis.doctor.diagnose import diagnose, preliminary_findings
 from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -64,6 +65,8 @@ class Examiner(Operations):
     """False if the qnetd host must not be examined. Repeated logins that are refused lock accounts."""
     spares_slow_nodes: bool = False
     """True if the logs of a node that may be overloaded are not searched."""
+    started: EvidenceQueries | None = None
+    """Queries that were sent ahead. The next examination takes them."""
     logs: IncidentReport = field(default=_NO_INCIDENTS, init=False)
     """The incidents and changes that the last search has found."""
     _unread_nodes: frozenset[str] = field(default=frozenset(), init=False)
@@ -164,7 +167,9 @@ class Examiner(Operations):
             stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
             early=show_early,
             on_evidence=on_result,
+            started=self.started,
         )
+        self.started = None
         with noting_gaps(log):
             found = await examination
         assert found.case is not None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import time
+from contextlib import AsyncExitStack
 
 from corotui.cli import exit_codes
 from corotui.cli.doctor_options import NEXT, check_options
@@ -19,9 +20,15 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     check_options(args)
     at = None if args.at is None else parse_past(args.at, time.time())
     failed = interrupted = False
-    async with open_cluster(args, out, evaluate=bool(args.prove or args.fix)) as workflow:
-        await workflow.connect_while_importing("doctor")
+    async with AsyncExitStack() as stack:
+        workflow = await stack.enter_async_context(open_cluster(args, out, evaluate=bool(args.prove or args.fix)))
+        diagnoses_first = at is None and not args.prove
+        await workflow.connect_while_importing("head_start" if diagnoses_first else "doctor")
         began = time.monotonic()
+        if diagnoses_first:
+            from corotui.workflow.head_start import head_start  # the logins must not wait for it
+
+            await stack.enter_async_context(head_start(workflow))
         if args.node is not None:
             args.node = workflow.state.cluster.name_of(args.node)
         if args.run_agents:

@@ -32,7 +32,14 @@ from corotui.diagnosis.doctor.checks.shared.remedies import is_removed
 from corotui.diagnosis.doctor.checks.shared.traffic import has_recent_errors, suspects_packet_loss
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.diagnosis.doctor.collect.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
+from corotui.diagnosis.doctor.collect.gather import (
+    INTERVAL,
+    EvidenceQueries,
+    Sleep,
+    gather,
+    sample_again,
+    try_large_packets,
+)
 from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missing, query_qnetd_of
 from corotui.diagnosis.doctor.collect.pacemaker import with_pacemaker_evidence
 from corotui.diagnosis.doctor.collect.survey import survey
@@ -104,6 +111,7 @@ async def examine(
     stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
     on_evidence: Callable[[Examination], None] = _ignore,
+    started: EvidenceQueries | None = None,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
     """Query all nodes and diagnose the cluster.
@@ -191,10 +199,10 @@ async def examine(
         found = await conclude(nodes)
         early(replace(found, findings=_summarize_pending(found.findings, nodes)))
 
-    gathered = await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial)
+    gathered = await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial, started=started)
     candidates = [node.name for node in gathered if node.view.has_pacemaker and node.view.is_responding]
-    async with early_pacemaker_query(shells.for_nodes(candidates)) as started:
-        return await conclude(gathered, started)
+    async with early_pacemaker_query(shells.for_nodes(candidates)) as of_pacemaker:
+        return await conclude(gathered, of_pacemaker)
 
 
 def _needs_second_sample(context: DiagnosisContext, findings: Sequence[Finding]) -> bool:

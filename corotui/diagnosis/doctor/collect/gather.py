@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from corotui.cluster.cib_secrets import remember_secrets
@@ -59,6 +60,8 @@ Sleep = Callable[[float], Awaitable[object]]
 """A function that waits for a number of seconds, like asyncio.sleep."""
 PartialCallback = Callable[[tuple[NodeEvidence, ...]], Coroutine[object, object, None]]
 """A callback that receives partial evidence while some nodes have not responded yet."""
+EvidenceQueries = Mapping[str, asyncio.Task[NodeEvidence | CorotuiError]]
+"""Running queries by node."""
 INTERVAL = 4.0
 """Seconds between the first two samples of knet's counters. knet sends about one ping per second on each link."""
 _MAX_ROUTE_LOOKUPS = 64  # maximum number of nodes whose routes are looked up
@@ -66,8 +69,33 @@ _SAMPLE_TIMEOUT = 6.0
 """Timeout in seconds for each additional sample of a node's state. Querying a hung corosync takes 5 seconds."""
 
 
+@asynccontextmanager
+async def early_evidence(shells: Shells, cluster: Cluster, conf: bytes | None) -> AsyncIterator[EvidenceQueries]:
+    """Start the queries of all nodes. Pass them to `gather`, which waits for them."""
+    to_resolve = _names_to_resolve(cluster, conf)
+    started = {node.name: asyncio.create_task(_try_node(shells, node.name, to_resolve)) for node in cluster.nodes}
+    try:
+        yield started
+    finally:
+        for task in started.values():
+            task.cancel()
+        await asyncio.gather(*started.values(), return_exceptions=True)
+
+
+async def _try_node(shells: Shells, name: str, to_resolve: Sequence[str]) -> NodeEvidence | CorotuiError:
+    try:
+        return await _collect_node(shells.shell(name), to_resolve)
+    except CorotuiError as error:
+        return error
+
+
 async def gather(
-    shells: Shells, *, cluster: Cluster, conf: bytes | None, on_partial: PartialCallback | None = None
+    shells: Shells,
+    *,
+    cluster: Cluster,
+    conf: bytes | None,
+    on_partial: PartialCallback | None = None,
+    started: EvidenceQueries | None = None,
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence from all nodes, in cluster order. A failure is recorded in the node's `error` field.
 
@@ -78,10 +106,9 @@ async def gather(
     names = names_from_conf(conf, cluster.nodes)
 
     async def collect(name: str) -> NodeEvidence | CorotuiError:
-        try:
-            return await _collect_node(shells.shell(name), to_resolve)
-        except CorotuiError as error:
-            return error
+        if started and name in started:
+            return await started[name]
+        return await _try_node(shells, name, to_resolve)
 
     async with asyncio.TaskGroup() as group:
         tasks = {node.name: group.create_task(collect(node.name)) for node in cluster.nodes}

@@ -130,10 +130,15 @@ def _parse(raw: str) -> _Line | None:
     return _Line(at, parsed.program, text, gravity, explained, raw)
 
 
-def _ended(lines: Sequence[_Line]) -> set[str]:
+def _ended(lines: Sequence[_Line]) -> frozenset[str]:
     """Return the lines about problems that a later line shows to be over."""
-    in_order = [line.raw for line in sorted(lines, key=lambda line: line.at)]
-    return set(in_order) - set(without_ended(in_order))
+    return _ended_among(tuple(line.raw for line in sorted(lines, key=lambda line: line.at)))
+
+
+@line_cache
+def _ended_among(in_order: tuple[str, ...]) -> frozenset[str]:
+    """Several checks of each sample read the same log."""
+    return frozenset(in_order) - frozenset(without_ended(in_order))
 
 
 def _current(lines: Sequence[_Line]) -> Iterator[_Line]:
