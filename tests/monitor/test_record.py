@@ -8,12 +8,13 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.directory import Directory
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.health import HealthKind, cluster_health
 from corotui.monitor.history.store import stored_past
-from corotui.monitor.model import Ring
+from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.assessment import assess, logged_past, stability_of
 from corotui.monitor.stability.merging import merged_past
@@ -226,6 +227,20 @@ def test_samples_stand_in_for_a_missing_log() -> None:
     assert [item.at for item in samples.unlogged_losses((), 5)] == [3]
     (interval,) = (item for item in samples.intervals() if item.kind is IntervalKind.NO_QUORUM)
     assert (interval.nodes, interval.since, interval.until, interval.has_ended) == (("node1",), 3, 5, False)
+
+
+def with_unread_quorum(view: NodeView) -> NodeView:
+    gap = QueryGap(view.name, Topic.QUORUM, ToolFailure("corosync-quorumtool", FailureKind.FAILED))
+    return replace(view, ring_id="", quorate=False, gaps=(gap,))
+
+
+def test_unread_quorum_is_not_recorded_as_a_period_without_quorum() -> None:
+    ring = replace(RING, nodes=tuple(map(with_unread_quorum, RING.nodes)))
+    samples = SampledPast(1.0)
+    samples.observe(ring, NAMES, 1.0)
+    logs = {name: NodeLog(name, NOW - 600, NOW + 600) for name in NAMES}
+    intervals = (*samples.intervals(), *logged_past(ring, logs).intervals)
+    assert IntervalKind.NO_QUORUM not in [interval.kind for interval in intervals]
 
 
 def test_suspension_invents_no_loss_and_no_new_membership() -> None:

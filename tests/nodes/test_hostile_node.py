@@ -57,7 +57,8 @@ def test_hostile_output_from_a_node_is_limited_in_size_and_has_control_character
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))  # an internal error writes its traceback to a file here
     status = corotui("status", directory, "--json")
     ring = json.loads(status.stdout)
-    assert not ring["healthy"]
+    # Garbage is a failed tool, for which the other members stand in. A tool that never ends looks like a hung daemon.
+    assert not ring["healthy"] or "node3" in [gap["node"] for gap in ring["not_checked"]]
     nodes = {node["name"]: node for node in ring["nodes"]}
     assert [(nodes[name]["reachable"], len(nodes[name]["members"])) for name in ("node1", "node2")] == [(True, 3)] * 2
     for words in (("status",), ("facts",), ("plan",), ("doctor",)):

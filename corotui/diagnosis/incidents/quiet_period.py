@@ -1,7 +1,7 @@
 """A quick test of whether a search for incidents can find a failure. It reads only the lines that can begin one.
 
-The test may be wrong only in one direction: whatever it cannot read or rule out makes the period not quiet. So it names
-no gap. The search that follows does that.
+Whatever the test cannot read makes the period not quiet. So it names no gap; the search that follows does that. It
+reads only the journals, and misses a fencing whose lines were deleted from the middle of all of them.
 """
 
 from __future__ import annotations
@@ -32,12 +32,14 @@ PHRASES = (*phrases_of(_KINDS), _BOOT, _END)
 """A node sends only the lines that have one of these."""
 
 # The caller sets `phrases` and `matches`. The first line says why the journal has the whole period. Without the last
-# line, a tool has failed. Any user can log with a daemon's tag, but such a line only causes a search.
+# line, a tool has failed. Any user can log with a daemon's tag, but such a line only causes a search. Beside
+# a journal in memory, the search also reads pacemaker.log, which matters if Pacemaker logs only there.
 _SCRIPT = RemoteScript(
     f"""\
 age=$2
 [ -d /run/systemd/system ] && [ -O / ] || exit 1
 for file in /var/log/journal/*/*.journal; do break; done
+[ -e "$file" ] || ! grep -qs '^PCMK_logfacility=.*none' /etc/default/pacemaker /etc/sysconfig/pacemaker || exit 1
 if [ -e "$file" ] && [ -n "$(limit 2 find /etc/machine-id -mmin "-$((age / 60))")" ]; then
     echo {_NEW_MACHINE}
 elif [ -n "$(limit 2 journalctl -q --no-pager -n 1 --until="-${{age}}s")" ]; then

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker_checks.codes import FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.nodes import failures_of
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, failure_remedy, obstacle_evidence
@@ -48,7 +49,8 @@ def brief_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Findi
         remedies = finding.remedies if has_own_remedy else ()
         is_lasting = outage.kind not in _VAGUE and all(resource.is_missing for resource in resources)
         severity = _outage_severity(view.state, resources, is_lasting=is_lasting)
-        yield replace(finding, code=code, severity=severity, remedies=remedies)
+        about = (Subject(Part.PLACEMENT),) if outage.is_waiting else ()
+        yield replace(finding, code=code, severity=severity, remedies=remedies, about=about)
 
 
 def _state_code(view: PacemakerView, resource: Resource) -> str:

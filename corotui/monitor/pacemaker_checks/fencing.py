@@ -13,8 +13,8 @@ from corotui.monitor.pacemaker_checks.codes import DEVICE_DOWN, UNFENCEABLE
 from corotui.monitor.pacemaker_checks.failures import errors_in, failure_reason
 from corotui.monitor.pacemaker_checks.nodes import fencing_awaits_quorum, is_fenced_while_online
 from corotui.monitor.pacemaker_checks.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, failure_obstacle
-from corotui.monitor.pacemaker_checks.reasons import lacks_fence_device
+from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
+from corotui.monitor.pacemaker_checks.reasons import explain, lacks_fence_device
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.cib import FenceDevice
@@ -158,7 +158,7 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
     waiting = [
         item.name
         for item in view.state.service_resources
-        if (node in item.nodes and not item.is_clone) or item.is_missing
+        if (node in item.nodes and not item.is_clone) or _waits_without_failure(view, item)
     ]
     why = finding.what
     repair = Remedy(f"repair the fencing of {node}", manual=_repair_steps(view, node))
@@ -312,3 +312,8 @@ def _unfenced_finding(state: Pacemaker) -> Finding:
         why="Pacemaker assumes that a lost node is off. If the node is still running, two nodes write simultaneously.",
         remedies=(Remedy("enable fencing", manual="Run `corotui fencing add`, or configure SBD."),),
     )
+
+
+def _waits_without_failure(view: PacemakerView, resource: Resource) -> bool:
+    """A fencing does not start a resource that its own failure keeps down."""
+    return resource.is_missing and explain(view, resource).obstacles[0].kind is not ObstacleKind.FAILURE

@@ -51,6 +51,11 @@ class ServiceOutage:
         return self.explanation.obstacles[0].kind
 
     @property
+    def is_waiting(self) -> bool:
+        """True if Pacemaker only waits for quorum or for a fencing. That is no fault of the resources."""
+        return self.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE)
+
+    @property
     def names(self) -> list[str]:
         """The names of the resources, except those that are disabled themselves."""
         return [resource.name for resource in self.resources if not resource.is_off]

@@ -142,6 +142,8 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         fatal = failures  # Pacemaker connects again only when the failure has expired
     twice = [other for other in view.members(resource.parents[0]) if other.is_active_twice] if resource.parents else []
     stops = [failure for failure in active_failures if failure.task == "stop"]
+    unrecovered = active_failures or _failures_of_stopped(resource, failures)
+    unmanaged = unmanaged_obstacle(view, resource)
     if resource.blocked and stops:  # neither a target-role nor maintenance mode blocks a resource
         yield from (failure_obstacle(view, resource, failure) for failure in stops)
     elif resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
@@ -153,14 +155,12 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         yield Obstacle(ObstacleKind.NO_QUORUM)
     elif state.stops_all:
         yield Obstacle(ObstacleKind.STOP_ALL)
-    elif state.maintenance and (unrecovered := active_failures or _failures_of_stopped(resource, failures)):
+    elif (state.maintenance or unmanaged) and unrecovered:  # the setting is only why it is not recovered
         yield from (failure_obstacle(view, resource, failure) for failure in unrecovered)
     elif state.maintenance:
         yield Obstacle(ObstacleKind.MAINTENANCE)
-    elif unmanaged := unmanaged_obstacle(view, resource):
-        yield from (failure_obstacle(view, resource, failure) for failure in active_failures)
-        if not active_failures:
-            yield unmanaged
+    elif unmanaged:
+        yield unmanaged
     elif active_failures or (fatal and not resource.nodes and not view.will_start(resource)):
         yield from (failure_obstacle(view, resource, failure) for failure in stops or active_failures or fatal)
     elif resource.failed and (guests := list(_guest_failures(view, resource))):

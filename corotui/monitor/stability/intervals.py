@@ -50,7 +50,7 @@ def _without_quorum(lines: RingLines, view: NodeView, run: ObservedRun) -> list[
         began_without = changes[0].kind is LogKind.QUORUM_GAINED
     elif run.is_current:
         would_show_loss = has_start or view.taken_at <= run.until
-        began_without = view.is_responding and not view.quorate and would_show_loss
+        began_without = view.is_responding and view.is_quorum_known and not view.quorate and would_show_loss
     else:  # without a quorum provider, corosync logs no quorum at all
         began_without = has_start and any(lines.find(kind) for kind in _QUORUM_KINDS)
     lasting = None

@@ -34,7 +34,8 @@ class SampledPast:
         self._suspensions.note(now)
         views = () if self._suspensions.is_catching_up(now) else responding_views(ring.nodes)
         has_lost_token = self._count_losses(views, now)
-        return self._follow([view for view in views if view.name in unlogged], now) or has_lost_token
+        sampled = [view for view in views if view.name in unlogged and view.is_quorum_known]
+        return self._follow(sampled, now) or has_lost_token
 
     def _count_losses(self, views: Sequence[NodeView], now: float) -> bool:
         before = self._counts

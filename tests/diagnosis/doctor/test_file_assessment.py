@@ -318,3 +318,10 @@ async def test_bare_quote_leaves_the_next_step_to_the_specific_fix_of_its_effect
     )
     assert problems(diagnosis)[0] == "logged-error"
     assert diagnosis.guidance.finding.code == "fence-device-down"
+
+
+async def test_resource_with_an_earlier_failure_still_waits_for_quorum(tmp_path: Path) -> None:
+    failure = "Failed Resource Actions:\n  * ip_monitor_10000 on db1 'not running' (7): call=9, status='complete'\n"
+    diagnosis = await diagnose(tmp_path, crm_mon("db1", "db2 db3"), failure)
+    (waiting,) = [finding for finding in diagnosis.findings if finding.code == "resource-failed"]
+    assert waiting.cause.code == "majority-lost"

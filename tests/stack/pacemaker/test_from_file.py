@@ -294,3 +294,19 @@ def test_error_of_an_agent_explains_its_failure_in_the_cib(tools: Tools, run: Co
         ("logged-error", "problem"),
         ("resource-failed", "effect"),
     ]
+
+
+async def test_unmanaged_resource_that_has_died_keeps_its_failure(tools: Tools) -> None:
+    text = tools.started(cib(primitive("web", is_managed="true"), prefer("web", "node2")))
+    text = edited(with_result(text, "web", "node2", "monitor", 7), ".//nvpair[@name='is-managed']", value="false")
+    first, *_ = await tools.diagnose(text)
+    assert (first.code, "is-managed" in first.what, "is-managed" in first.why) == ("resource-failed", False, True)
+
+
+async def test_blocked_fencing_does_not_affect_a_resource_that_its_own_failure_keeps_down(tools: Tools) -> None:
+    text = tools.started(cib(primitive("web") + primitive("mail"), prefer("web", "node2") + prefer("mail", "node3")))
+    text = with_result(with_result(text, "web", "node2", "start", 6), "web", "node2", "stop", 0, call=1001)
+    text = edited(text, "status/node_state[@uname='node3']", in_ccm="false", crmd="offline")
+    findings = await tools.diagnose(without(text, ".//primitive[@class='stonith']"))
+    (unclean,) = [finding for finding in findings if finding.code == "node-unclean"]
+    assert ("mail" in unclean.why, "web" in unclean.why) == (True, False)

@@ -109,7 +109,7 @@ def explained(
     for outage in find_outages(view):
         obstacles = outage.explanation.obstacles
         nodes = {obstacle.node for obstacle in obstacles if obstacle.kind is outage.kind}
-        if outage.kind in (ObstacleKind.NO_QUORUM, ObstacleKind.UNCLEAN_NODE):
+        if outage.is_waiting:
             waiting.append(_as_waiting(outage_finding(view, outage)))
             continue
         if is_loss_of_node(view, outage):

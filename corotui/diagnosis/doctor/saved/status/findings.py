@@ -106,7 +106,7 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
         return _unclean(status, finding)
     has_failed_promotion = finding.code == "resource-not-promoted" and bool(failures_of(state, finding.place))
     if finding.code in _FAILURE_CODES or has_failed_promotion:
-        finding = replace(finding, about=(Subject(Part.RESOURCE, finding.place),))
+        finding = replace(finding, about=finding.about or (Subject(Part.RESOURCE, finding.place),))
     elif finding.code in ("resource-stopped", "resource-not-promoted"):
         finding = replace(finding, about=(STOPPED_RESOURCES,))
     if finding.code in ("resource-stopped", "resource-not-promoted") and not status.shows_quorum:
