@@ -6,12 +6,12 @@ import asyncio
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from importlib import import_module
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.quiet_period import is_quiet
 from corotui.ssh.fanout import Shells, StopRequest
@@ -51,9 +51,6 @@ class LogSearch:
         await self._has_evidence.wait()
         if not self.is_required and await self._stays_quiet():
             return None
-        await asyncio.to_thread(import_module, "corotui.diagnosis.incidents.live")  # a quiet cluster never needs it
-        from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
-
         spared = {node.name for node in self._nodes if self.spares_slow_nodes and node.hung}
         shells = self.shells.for_nodes(name for name in self.shells.by_node if name not in spared)
         policy = SlowNodePolicy(give_up=self.give_up)

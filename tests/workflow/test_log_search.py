@@ -26,7 +26,7 @@ PROBLEM = Finding(Severity.ERROR, "resource-failed", "", role=Role.PROBLEM)
 @pytest.fixture
 def searched(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
     double = AsyncMock()
-    monkeypatch.setattr("corotui.diagnosis.incidents.live.find_incidents", double)
+    monkeypatch.setattr("corotui.workflow.log_search.find_incidents", double)
     return double
 
 

@@ -122,7 +122,8 @@ async def examine(
 
     An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
     corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
-    while a slow node has not responded. `on_evidence` receives the findings after each round of queries.
+    while a slow node has not responded. `on_evidence` receives the findings after each round of queries, and
+    before them the errors that `corotui status` would show.
 
     `is_conf_from_node` means that `conf` is only one node's file, which may be the faulty one. The nodes are then
     compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
@@ -150,8 +151,12 @@ async def examine(
         context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional, stored)
         if not all(node.reachable for node in nodes):
             context = replace(context, history=await asyncio.to_thread(read_history), declared=declared or {})
+        is_complete = not any(node.is_pending for node in nodes)
+        if is_complete:  # the queries of the logs need not wait for the checks
+            errors = tuple(finding for finding in context.ring.findings if finding.severity is Severity.ERROR)
+            on_evidence(Examination(errors, context.nodes))
         assessment = await asyncio.to_thread(diagnose, case_of(context))
-        if not any(node.is_pending for node in nodes):
+        if is_complete:
             on_evidence(Examination(assessment.findings, context.nodes))
         return context, assessment.findings
 
