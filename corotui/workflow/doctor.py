@@ -80,7 +80,7 @@ class Doctor(Operations):
         self.store.update(doctor=diagnosis.findings, evidence=diagnosis.evidence, diagnosis=shown)
 
     async def _explain_past(self, at: float) -> None:
-        from corotui.workflow.past_diagnosis import diagnose_time  # a healthy cluster never needs the search
+        from corotui.workflow.past_diagnosis import diagnose_time  # only a diagnosis of the past needs it
 
         async with self.store.busy("reading the nodes' logs"):
             shells = await self.shells.opening()
