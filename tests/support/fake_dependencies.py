@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -95,6 +96,8 @@ def use(**doubles: object) -> None:
     """Replace dependencies of every workflow with test doubles until the test ends."""
     for name, double in doubles.items():
         _replaced.setattr(_TARGETS[name], _with_case(double) if name == "examine" else double)
+    if "examine" in doubles:  # the queries that are sent ahead are a part of the examination
+        _replaced.setattr("corotui.workflow.head_start.early_evidence", lambda *_: nullcontext({}))
 
 
 def _with_case(examine: Callable[..., Awaitable[Examination]]) -> Callable[..., Awaitable[Examination]]:
