@@ -47,7 +47,7 @@ def ring_shell(node: str, answer: Callable[[str], str] | CorotuiError) -> FakeSh
     def handle(request: Request) -> Reply:
         if isinstance(answer, CorotuiError):
             raise answer
-        if request.command.startswith(("sh -s logs", "sh -s ring-log")):
+        if request.command.startswith(("sh -s logs", "sh -s ring-log", "sh -s gap")):
             return Reply(b"")
         assert request.command == "sh -s ring"
         return Reply(answer(mark_of(request.stdin)).encode())
