@@ -14,6 +14,7 @@ import pytest
 from corotui import practice as practice_clusters
 from corotui.practice import Shape, execute
 from corotui.ssh.fanout import Shells
+from corotui.ssh.remote_script import with_functions
 from corotui.stack.replication.client import Reply
 from corotui.stack.replication.comparison import compare_copies
 from corotui.stack.replication.layout import copy_obstacle, query_layout
@@ -275,6 +276,6 @@ async def test_files_and_servers_agree_whether_a_standby_can_catch_up(node, earl
     for name, database in (("node1", OLD), ("node2", PRIMARY)):
         variables = PAF.variables({"bindir": PROGRAMS, "pghost": "/tmp", "pgport": database.port})
         settings = "".join(f"{key}={value}\n" for key, value in variables.items())
-        output = inside(node, "node1", f'seconds=5; limit() {{ shift; "$@"; }}\n{settings}{PAF.script}')
+        output = inside(node, "node1", with_functions(f"seconds=5\n{settings}{PAF.script}"))
         replies[name] = Reply(tuple(output.splitlines()), 0)
     assert PAF.evaluate("node1", "node2", replies).lacks_wal is bool(later)
