@@ -63,6 +63,7 @@ from corotui.stack.replication.stored import Database, databases_of, query_store
 
 _SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
 _LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
+_STALE_SECONDS = 2.0  # with typical timeouts, knet reports a dead link after this time
 _MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
 _MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
 _POWER_LIMIT = 4.0  # seconds for a fence device; the fix waits longer
@@ -166,7 +167,7 @@ async def examine(
     async def conclude(nodes: tuple[NodeEvidence, ...], started: PacemakerQueries | None = None) -> Examination:
         """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
         context, findings = await evaluate(nodes)
-        is_inconclusive = _needs_second_sample(context, findings)
+        is_inconclusive = _needs_second_sample(context, findings) or _may_have_just_gone(context, time.time())
         device = device_to_examine(context, findings) if query_qnetd else None
         if is_inconclusive or device:
             early(Examination(_early_findings(context, findings), nodes))
@@ -227,6 +228,21 @@ def _needs_second_sample(context: DiagnosisContext, findings: Sequence[Finding])
         is_unexplained = node.name not in certain and (context.is_outside_ring(node.name) or has_link_down)
         if is_unexplained or has_recent_errors(node) or has_high_average(node):
             return True
+    return False
+
+
+def _may_have_just_gone(context: DiagnosisContext, now: float) -> bool:
+    """True if the sample shows a link to an unreachable node as connected, and may be out of date.
+
+    That is the case if the node has left the membership, or if the sample has aged while SSH waited for the node.
+    """
+    silent = {node.name for node in context.nodes if not node.reachable and not node.is_pending}
+    silent.difference_update(context.ring.unchecked)
+    for node in context.nodes:
+        is_stale = now - node.view.taken_at > _STALE_SECONDS
+        for link in node.view.links:
+            if link.connected and link.peer in silent and (is_stale or link.peer not in node.view.members):
+                return True
     return False
 
 

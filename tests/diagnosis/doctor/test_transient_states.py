@@ -139,6 +139,27 @@ async def test_doctor_reports_error_whenever_status_is_unhealthy(mutation: str, 
     assert ring.healthy or any(finding.severity is Severity.ERROR for finding in found), ring.findings
 
 
+@pytest.mark.parametrize("has_left", [True, False], ids=["orderly stop", "power cut"])
+async def test_node_that_has_just_gone_is_diagnosed_like_one_that_went_earlier(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch, has_left: bool
+) -> None:
+    """knet reports a link as connected until its pings have timed out."""
+    monkeypatch.setattr("corotui.diagnosis.doctor.examine._STALE_SECONDS", 3600 if has_left else 0)
+    settled = recorded_nodes()
+    remove_from_ring(settled)
+    for cluster in (nodes, settled):
+        cluster["node3"].error = NodeUnreachableError("timed out after 5 s", node="node3", stage="connect")
+    for name in ("node1", "node2"):
+        nodes[name].ring_later = dict(settled[name].ring)
+        if has_left:
+            nodes[name].ring["quorumtool"] = settled[name].ring["quorumtool"]
+
+    [expected] = await findings(settled)
+    [found] = await findings(nodes)
+
+    assert (found.code, found.about, found.remedies) == (expected.code, expected.about, expected.remedies)
+
+
 async def test_second_sample_timeout_leaves_evidence_unchanged(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     conf = conf_of(nodes["node1"])
     first = await gather.gather(Shells(nodes), cluster=CLUSTER, conf=conf)
