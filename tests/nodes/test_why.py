@@ -44,11 +44,11 @@ def test_log_file_is_read_if_the_journal_is_volatile(ring: PracticeCluster, tmp_
     began = time.time() - 600
     line = "%b %d %T node3 pacemaker-fenced[9]: notice: Operation 'off' [7] targeting x using pdu returned 0"
     inside(ring, "node3", f'{{ echo; echo; date -d "-5 min" "+{line}"; }} >/var/log/messages.9')
-    inside(ring, "node3", "mv /var/log/journal /var/log/journal.away")
+    inside(ring, "node3", "journalctl --relinquish-var; mv /var/log/journal /var/log/journal.away")
     try:
         answer = why(directory(ring, tmp_path / "db"), began)
     finally:
-        inside(ring, "node3", "mv /var/log/journal.away /var/log/journal; rm /var/log/messages.9")
+        inside(ring, "node3", "mv /var/log/journal.away /var/log/journal; journalctl --flush; rm /var/log/messages.9")
     assert "volatile-journal" in [gap["kind"] for gap in answer["logs"][2]["gaps"]]
     fencings = [fencing for incident in answer["incidents"] for fencing in incident["fencings"]]
     lines = [fencing["evidence"][0]["line"] for fencing in fencings if fencing["device"] == "pdu"]
