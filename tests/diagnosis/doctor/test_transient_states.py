@@ -69,6 +69,7 @@ async def early_and_final_findings(
 ) -> tuple[list[Finding], list[Finding]]:
     """Return the early findings while node3 hangs, and the final findings."""
     monkeypatch.setattr("corotui.ssh.connections._GRACE_FRACTION", 0.01)
+    monkeypatch.setattr("corotui.diagnosis.doctor.examine._STALE_SECONDS", 3600)  # a busy machine must not add a sample
     hanging = hang(nodes["node3"])
     early: list[Finding] = []
 
