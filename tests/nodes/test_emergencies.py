@@ -59,7 +59,7 @@ def test_site_that_keeps_the_vote_is_not_declared_dead_until_it_is_off(practice_
     for words in (("apply",), ("qdevice", "add", practice.qnetd.host)):
         done = corotui(*words, practice.directory, "--yes")
         assert done.returncode == 0, done.stderr
-    running_resources(practice, near, names)
+        running_resources(practice, near, names)  # a change is refused while Pacemaker is still starting
     inside(practice, near, "crm_attribute -n stonith-enabled -v false")
     for node in far:
         peers = ", ".join(machine.host for machine in (*far, practice.qnetd))
