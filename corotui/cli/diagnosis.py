@@ -56,7 +56,7 @@ def print_diagnosis(
     ordered = tuple(guidance.in_order(findings))
     shown = ordered if out.verbose else in_brief(with_effects_folded(ordered, guidance.finding))
     if guidance.finding is not None and shown[0].key == guidance.finding.key:
-        shown = (replace(shown[0], remedies=()), *shown[1:])  # they follow as the next step
+        shown = (replace(guidance.without_test(shown[0]), remedies=()), *shown[1:])  # they follow as the next step
     is_brief = not out.verbose and not source  # for files, corotui cannot run the fix
     if is_brief:
         shown = tuple(map(_as_offered, shown))
@@ -128,12 +128,14 @@ def _next_step_lines(guidance: Guidance, *, is_verbose: bool) -> list[str]:
     if finding is None:
         wait = f"Next step: {guidance.title}. `corotui doctor --fix {NEXT}` does that, and continues."
         return [Prose(wait)] if guidance.awaited else []
-    first, *others = finding.remedies
+    first, *others = guidance.remedies
     if not is_verbose:
         first, *others = map(_in_outline, (first, *guidance.other_remedies))
     step = f"Next step: {guidance.title}."
     if guidance.is_automatic:
         step += f" Run `corotui doctor --fix {NEXT}`."
+    elif guidance.is_test:
+        step += f" If it is confirmed, run `corotui doctor --fix {finding.code}`."
     elif guidance.alternative is None and finding.chosen_remedies:  # a retry, which needs the manual step first
         step += f" Then run `corotui doctor --fix {finding.code}`."
     else:

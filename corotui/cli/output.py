@@ -304,8 +304,8 @@ def can_encode(text: str, encoding: str | None) -> bool:
 def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> Iterator[str]:
     """Yield the lines of a finding: the problem, its explanation, the evidence, ruled-out causes and the fixes.
 
-    Unlike in the console, commands are not shortened, because operators copy them. `certainty` adds whether the
-    diagnosis is certain or likely.
+    Unlike in the console, commands are not shortened, because operators copy them. A finding that is not
+    certain always says so, and with `certainty` a certain one does too.
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
     has_place = re.search(rf"(?<![\w.-]){re.escape(finding.place)}(?![\w-])", finding.what, re.IGNORECASE)
@@ -313,8 +313,10 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
     location = " ".join(part for part in (node, place) if part)
     prefix = f"{location}: " if location else ""
     label = finding.code
-    if certainty:
-        label += ", certain" if finding.certain else ", likely"
+    if not finding.certain:
+        label += ", likely"
+    elif certainty:
+        label += ", certain"
     yield Prose(f"{mark} {prefix}{finding.what}  [{label}]")
     if finding.why:
         yield Prose(f"    {finding.why}")
@@ -325,6 +327,8 @@ def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> It
         yield Prose(f"    - {item.text}  ({source})" if source else f"    - {item.text}")
     for cause in finding.ruled_out:
         yield Prose(f"    ruled out: {cause}")
+    if finding.basis.test:
+        yield Prose(f"    to confirm: {finding.basis.test}")
     yield from remedies_lines(finding.remedies)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding
 from corotui.conf.diagnostic import Diagnostic
 
@@ -9,4 +10,11 @@ from corotui.conf.diagnostic import Diagnostic
 def as_finding(diagnostic: Diagnostic) -> Finding:
     """Return a finding with `conf-` before the code."""
     place = f"corosync.conf:{diagnostic.line}"
-    return Finding(diagnostic.severity, f"conf-{diagnostic.code}", diagnostic.message, place=place, why=diagnostic.why)
+    return Finding(
+        diagnostic.severity,
+        f"conf-{diagnostic.code}",
+        diagnostic.message,
+        place=place,
+        why=diagnostic.why,
+        basis=UNAUDITED,
+    )

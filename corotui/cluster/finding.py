@@ -7,6 +7,7 @@ from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import Basis
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.conf.severity import Severity as Severity
@@ -298,8 +299,8 @@ class Finding:
     """The observations that support the finding."""
     remedies: tuple[Remedy, ...] = ()
     """Possible fixes, best first. Applying one fix per node is sufficient, unless the titles state otherwise."""
-    certain: bool = True
-    """True if the finding is certain, or False if only one piece of evidence supports it."""
+    basis: Basis = field(kw_only=True, metadata=NOT_STORED)
+    """What `what` rests on. It has no default, because each check must decide that."""
     ruled_out: tuple[str, ...] = ()
     """Other causes that were checked and excluded, with the reason for each."""
     about: tuple[Subject, ...] = field(default=(), compare=False, metadata=NOT_STORED)
@@ -321,6 +322,15 @@ class Finding:
     @property
     def key(self) -> FindingKey:
         return FindingKey(self.code, self.node, self.place)
+
+    @property
+    def certain(self) -> bool:
+        return self.basis.is_certain
+
+    @property
+    def headline(self) -> str:
+        """`what`, marked if it is not certain."""
+        return self.what if self.certain else f"{self.what} (likely)"
 
     @property
     def is_past(self) -> bool:
@@ -354,6 +364,7 @@ class Finding:
     def to_json(self) -> dict[str, object]:
         """Return the finding as a JSON object."""
         document = {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
+        document |= {"certain": self.certain, "basis": self.basis.kind.value, "confirm": self.basis.test}
         if self.role is not None:
             document |= {"role": self.role.value, "caused_by": encode(self.cause)}
         return document
@@ -369,7 +380,7 @@ def with_effects_folded(findings: Sequence[Finding], kept: Finding | None) -> tu
         if finding.cause is None or has_step or finding == kept or has_better_fix(finding, findings):
             listed.append(finding)
         else:
-            effects.setdefault(finding.cause, []).append(finding.what)
+            effects.setdefault(finding.cause, []).append(finding.headline)
     folded = []
     for finding in listed:
         own = effects.pop(finding.key, ())
@@ -404,7 +415,8 @@ def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:
 
 def headline_of(finding: Finding) -> Finding:
     """Return a finding with only its first sentence."""
-    return replace(finding, why="", effects=(), evidence=(), remedies=(), ruled_out=())
+    basis = finding.basis.without_test()
+    return replace(finding, why="", effects=(), evidence=(), remedies=(), ruled_out=(), basis=basis)
 
 
 def without_own_commands(remedy: Remedy) -> Remedy:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.console import changes
 from corotui.console.keys import KeyBinding, selection_scope
@@ -42,7 +43,11 @@ async def _findings(console: Session, selected: GridItem) -> list[Finding]:
     for resource, ids in _leftovers(console, selected).items():
         title = f"clear the move and ban constraints of {resource}"
         remedy = command_remedy(title, PacemakerChange.CLEAR_BANS, ring.pacemaker, resource)
-        findings.append(Finding(Severity.WARNING, "constraint-left-over", describe_leftovers(ids), remedies=(remedy,)))
+        findings.append(
+            Finding(
+                Severity.WARNING, "constraint-left-over", describe_leftovers(ids), remedies=(remedy,), basis=UNAUDITED
+            )
+        )
     return findings
 
 

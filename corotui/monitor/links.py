@@ -12,6 +12,7 @@ from dataclasses import field, replace
 from math import inf
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
@@ -127,6 +128,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
             place=outage.name,
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
             links=(outage.link,),
+            basis=UNAUDITED,
         )
 
 
@@ -176,6 +178,7 @@ def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
                 "no redundancy. The corosync log from that time shows the reason."
             ),
             evidence=tuple(Evidence(f"no link {number}", name, "corosync-cfgtool -s") for name in names),
+            basis=UNAUDITED,
         )
 
 

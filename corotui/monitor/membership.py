@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.commands import command
 from corotui.cluster.finding import (
     MEMBER_MISSING,
@@ -174,6 +175,7 @@ def _note_unchecked(views: Sequence[NodeView], unchecked: Sequence[str]) -> list
         why="The settings and logs of a node without SSH access, and the links between such nodes, were not checked. "
         "To check them, run corotui on each node.",
         evidence=tuple(Evidence(view.error, view.name, "ssh") for view in views if view.name in unchecked)[:3],
+        basis=UNAUDITED,
     )
     return [note]
 
@@ -289,10 +291,12 @@ def is_member_for_others(name: str, views: Iterable[NodeView]) -> bool:
 def _without_answer(view: NodeView, views: Sequence[NodeView]) -> Finding:
     what = f"corosync on {view.name} is running, but one of its tools did not answer within 5 s."
     evidence = (Evidence(view.error, view.name),) if view.error else ()
-    finding = Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence)
+    finding = Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence, basis=UNAUDITED)
     if not is_member_for_others(view.name, views):
         return finding
-    return replace(finding, why="The other nodes still count it as a member, so it may only be slow.", certain=False)
+    return replace(
+        finding, why="The other nodes still count it as a member, so it may only be slow.", basis=unaudited(False)
+    )
 
 
 def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked: Sequence[str] = ()) -> list[Finding]:
@@ -307,7 +311,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
             findings.append(sudo_refusal(view))
         elif view.is_connecting:
             what = f"Waiting for the login or your answer for {view.name}."
-            findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name))
+            findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name, basis=UNAUDITED))
         elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
@@ -330,7 +334,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
                     f"Part of the output from {view.name} could not be parsed.",
                     node=view.name,
                     evidence=(Evidence(view.error, view.name, "corosync-quorumtool -s"),),
-                    certain=False,
+                    basis=unaudited(False),
                 )
             )
     return findings
@@ -363,6 +367,7 @@ def _without_access(name: str) -> Finding:
         node=name,
         why="corosync accepts connections only from root and from users with a uidgid entry.",
         remedies=(Remedy(f"give the SSH user access to corosync on {name}", node=name, manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -404,6 +409,7 @@ def membership_findings(
             node=name,
             why="The node counts toward quorum, but corotui does not manage it.",
             evidence=(_partition_evidence(reference),),
+            basis=UNAUDITED,
         )
         for name in sorted(set(reference.members) - set(expected))
     ]
@@ -416,7 +422,7 @@ def membership_findings(
                 "The nodes disagree about the membership. This is normal for a few seconds after a change. If "
                 "it persists, packets are getting through in one direction only.",
                 evidence=tuple(_partition_evidence(part) for part in (reference, *others)),
-                certain=False,
+                basis=unaudited(False),
             )
         )
     return findings
@@ -436,7 +442,9 @@ def _without_quorum(
             what = f"Quorum is unknown, because it was not read on {joined(unheard)}."
             manual = "Run `corosync-quorumtool -s` there as root to see the reason."
             repair = Remedy(f"repair corosync-quorumtool on {unheard[0]}", unheard[0], manual=manual)
-            return Finding(Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, remedies=(repair,), certain=False)
+            return Finding(
+                Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, remedies=(repair,), basis=unaudited(False)
+            )
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,
@@ -447,13 +455,14 @@ def _without_quorum(
             ),
             evidence=evidence,
             remedies=(Remedy(f"start {joined(unheard)}", manual=manual), *forced),
+            basis=UNAUDITED,
         )
     needed = next(
         (f", {format_count(view.quorum, 'vote')} needed" for view in responding_views(views) if view.quorum), ""
     )
     seen = f"{len(parts[0].members)} of {len(expected)} nodes{needed}"
     what = f"The cluster has no quorum ({seen})."
-    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence, remedies=forced)
+    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence, remedies=forced, basis=UNAUDITED)
 
 
 def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:
@@ -493,6 +502,7 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
             f"The cluster has {first}.{culprits}",
             why="Quorum is calculated from the vote counts in the running daemons, not from corosync.conf.",
             evidence=tuple(Evidence(text, ", ".join(names), "corosync-quorumtool -s") for text, names in wrong.items()),
+            basis=UNAUDITED,
         )
     ]
 
@@ -523,6 +533,7 @@ def device_findings(
                 "is missing."
             ),
             evidence=tuple(Evidence(_describe_device(view), view.name, "corosync-quorumtool -s") for view in silent),
+            basis=UNAUDITED,
         )
     ]
 
@@ -540,6 +551,7 @@ def _unchecked_without_vote(members: Sequence[NodeView], unchecked: Sequence[str
                 peers[0],
                 why=f"The cluster tolerates fewer failures than intended. Run `corotui doctor` on {peers[0]}.",
                 evidence=(Evidence(f"no vote for {names}", view.name, "corosync-quorumtool -s"),),
+                basis=UNAUDITED,
             )
             return [finding]
     return []
@@ -565,6 +577,7 @@ def _separate_rings(parts: tuple[Partition, ...]) -> Finding:
             f"The nodes form {len(parts)} separate clusters: {sides}.",
             why="The configuration of each cluster lists only its own nodes.",
             evidence=evidence,
+            basis=UNAUDITED,
         )
     return Finding(
         Severity.ERROR,
@@ -572,11 +585,12 @@ def _separate_rings(parts: tuple[Partition, ...]) -> Finding:
         f"{len(parts)} partitions have quorum simultaneously: {sides}. All of them may be writing data.",
         why="Each partition runs services independently, so their data will diverge.",
         evidence=evidence,
+        basis=UNAUDITED,
     )
 
 
 def _error(code: str, node: str, what: str) -> Finding:
-    return Finding(Severity.ERROR, code, what.rstrip(".") + ".", node=node)
+    return Finding(Severity.ERROR, code, what.rstrip(".") + ".", node=node, basis=UNAUDITED)
 
 
 def _partition_evidence(part: Partition) -> Evidence:

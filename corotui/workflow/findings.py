@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import (
     NAMES_ALIKE,
     NOT_ROOT,
@@ -164,7 +165,14 @@ def conf_findings(
     ]
     return (
         *(
-            Finding(Severity.WARNING, NAMES_ALIKE, sentence, place="corosync.conf", why=SIMILAR_NAMES_EXPLANATION)
+            Finding(
+                Severity.WARNING,
+                NAMES_ALIKE,
+                sentence,
+                place="corosync.conf",
+                why=SIMILAR_NAMES_EXPLANATION,
+                basis=UNAUDITED,
+            )
             for sentence in alike
         ),
         *conf_diagnostics(document, release, facts, latency_ms),

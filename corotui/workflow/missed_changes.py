@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from corotui.changes.config.baseline import read_baseline
 from corotui.changes.config.members import MemberRegistry
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
@@ -31,6 +32,7 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
             node=missed.node,
             why="The node's corosync.conf does not match the cluster. Run `corotui apply` when the node is reachable.",
             evidence=(Evidence(f"skipped {format_age(now - missed.since)} ago", None, "state.db"),),
+            basis=UNAUDITED,
         )
         for missed in MemberRegistry(directory).pending_changes()
         if missed.node in names

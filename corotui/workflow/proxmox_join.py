@@ -9,6 +9,7 @@ from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberS
 from corotui.changes.config.proxmox.join import Join, find_join_refusals, join_remedies
 from corotui.changes.fix.remedies import FixFailedError, describe_results
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.document import ConfNode, conf_nodes, option_value, parse
 from corotui.directory.directory import Directory
@@ -63,7 +64,8 @@ class ProxmoxJoin(Operations):
         assert setup.rollout is not None
         remedies = join_remedies(await self._read_join(entry))
         joining = [
-            Finding(Severity.INFO, STANDALONE, remedy.title, remedy.node, remedies=(remedy,)) for remedy in remedies
+            Finding(Severity.INFO, STANDALONE, remedy.title, remedy.node, remedies=(remedy,), basis=UNAUDITED)
+            for remedy in remedies
         ]
         findings = (*setup.findings, *joining)
         summary = [f"On {remedy.node}: {remedy.title}." for remedy in remedies if remedy.is_backup]

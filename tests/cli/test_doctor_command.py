@@ -13,6 +13,7 @@ from corotui.cli import doctor_fix, exit_codes
 from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
 from corotui.cli.main import main
 from corotui.cli.output import Output
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
@@ -33,10 +34,14 @@ from tests.support.fake_shell import FakeShell, always
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes
 from tests.support.states import facts
 
-FIREWALL = Finding(Severity.ERROR, "host-firewall", "The firewall on node3 drops UDP 5405.", node="node3")
+FIREWALL = Finding(Severity.ERROR, "host-firewall", "The firewall on node3 drops UDP 5405.", node="node3", basis=SEEN)
 OTHER = replace(FIREWALL, node="node1")
 STOPPED = Finding(
-    Severity.ERROR, "daemon-stopped", "x", remedies=tuple(Remedy("start", name, ("x",)) for name in ("node1", "node2"))
+    Severity.ERROR,
+    "daemon-stopped",
+    "x",
+    remedies=tuple(Remedy("start", name, ("x",)) for name in ("node1", "node2")),
+    basis=SEEN,
 )
 
 
@@ -46,7 +51,9 @@ def printed(capsys: pytest.CaptureFixture[str], *findings: Finding) -> str:
 
 
 def test_warnings_are_printed_after_errors_under_a_heading(capsys: pytest.CaptureFixture[str]) -> None:
-    text = printed(capsys, FIREWALL, Finding(Severity.WARNING, "not-enabled", "corosync does not start.", node="node1"))
+    text = printed(
+        capsys, FIREWALL, Finding(Severity.WARNING, "not-enabled", "corosync does not start.", node="node1", basis=SEEN)
+    )
     errors, _, warnings = text.partition("\n\n")
     heading, first_warning = warnings.splitlines()[:2]
     assert FIREWALL.what in errors
@@ -92,9 +99,9 @@ def test_node_option_without_fix_is_usage_error(capsys: pytest.CaptureFixture[st
     ("findings", "code"),
     [
         ((), 0),
-        ((Finding(Severity.WARNING, "conf-differs", "x", node="node1"),), 0),
+        ((Finding(Severity.WARNING, "conf-differs", "x", node="node1", basis=SEEN),), 0),
         ((FIREWALL,), 1),
-        ((FIREWALL, Finding(Severity.ERROR, "node-unreachable", "x", node="node1")), 3),
+        ((FIREWALL, Finding(Severity.ERROR, "node-unreachable", "x", node="node1", basis=SEEN)), 3),
     ],
 )
 def test_exit_code_reflects_worst_finding(findings: tuple[Finding, ...], code: int) -> None:
@@ -134,7 +141,7 @@ def cluster(tmp_path: Path) -> Cluster:
 
 def test_fix_option_runs_only_the_first_remedy_of_a_finding(cluster: Cluster) -> None:
     remedies = (Remedy("first", "node1", ("one",)), Remedy("second", "node1", ("two",)))
-    cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
+    cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies, basis=SEEN))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
     assert cluster.commands[0] == ("node1", "one")
     assert [(node, line.split()[:3]) for node, line in cluster.commands[1:]] == [
@@ -147,7 +154,8 @@ def test_next_step_continues_only_with_a_prompt(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, options: list[str], ran: list[str]
 ) -> None:
     steps = [
-        Finding(Severity.WARNING, word, "x", remedies=(Remedy(word, "node1", (word,)),)) for word in ("one", "two")
+        Finding(Severity.WARNING, word, "x", remedies=(Remedy(word, "node1", (word,)),), basis=SEEN)
+        for word in ("one", "two")
     ]
     prompts = []
 
@@ -172,7 +180,7 @@ def test_fix_that_needs_a_rollout_is_refused_with_the_node_option(
 ) -> None:
     remedies = (Remedy("roll out", action=RollOut()),)
     outdated = Finding(
-        Severity.WARNING, "conf-differs", "corosync.conf on node2 differs.", node="node2", remedies=remedies
+        Severity.WARNING, "conf-differs", "corosync.conf on node2 differs.", node="node2", remedies=remedies, basis=SEEN
     )
     assert [remedy.node for remedy in outdated.chosen_remedies] == [None]
     cluster.findings[:] = [outdated]
@@ -184,7 +192,7 @@ def test_fix_that_needs_a_rollout_is_refused_with_the_node_option(
 
 def test_fix_is_refused_while_directory_is_locked(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     remedies = (Remedy("first", "node1", ("one",)),)
-    cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
+    cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies, basis=SEEN))
     with Directory.open(str(cluster.path)).lock():
         assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == exit_codes.REFUSED
     assert cluster.commands == []
@@ -192,7 +200,7 @@ def test_fix_is_refused_while_directory_is_locked(cluster: Cluster, capsys: pyte
 
 def test_fix_with_only_manual_remedy_is_refused(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     remedies = (Remedy("open it", manual="Open UDP 5405 in the security group."),)
-    cluster.findings.append(Finding(Severity.ERROR, "silent-drop", "x", node="node1", remedies=remedies))
+    cluster.findings.append(Finding(Severity.ERROR, "silent-drop", "x", node="node1", remedies=remedies, basis=SEEN))
     assert main(["doctor", str(cluster.path), "--fix", "silent-drop", "--yes"]) == exit_codes.REFUSED
     assert "Open UDP 5405 in the security group." in capsys.readouterr().err
 

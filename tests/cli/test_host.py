@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node, Ssh
 from corotui.diagnosis.doctor.examine import Examination
@@ -23,7 +24,9 @@ from tests.support.fake_dependencies import use
 from tests.support.states import facts
 
 CONF = nodelist_conf(("node1", "10.77.0.1"), ("node2", "10.77.0.2"))
-STOPPED = Finding(Severity.ERROR, "daemon-stopped", "x", node="node2", remedies=(Remedy("start", "node2", ("x",)),))
+STOPPED = Finding(
+    Severity.ERROR, "daemon-stopped", "x", node="node2", remedies=(Remedy("start", "node2", ("x",)),), basis=SEEN
+)
 DOWN = ("down", "stauts", "dbb")
 """Names that resolve, as with a DNS wildcard, but refuse the connection."""
 

@@ -15,6 +15,7 @@ import pytest
 from corotui.cli.main import main, print_uncaught
 from corotui.cli.output import Output
 from corotui.cli.terminal_input import prompt_secret, prompt_text
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.errors import FileError
@@ -30,6 +31,7 @@ FINDING = Finding(
     evidence=(Evidence("text", "node1", "source"),),
     remedies=(Remedy("title", "node1", ("command",), consequence="c", manual="m", verify="v"),),
     ruled_out=("cause",),
+    basis=SEEN,
 )
 
 

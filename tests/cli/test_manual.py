@@ -17,6 +17,7 @@ from corotui.cli.completion import candidates
 from corotui.cli.definitions import COMMANDS
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.finding_codes import code_rows, row_of
 from corotui.manual import CHANGELOG, COMMAND_PAGES, GUIDE, page_file, page_names, read_topic
@@ -117,7 +118,7 @@ def test_diagnosis_names_pages_of_its_problems_in_one_line(
     severity: Severity, expected: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     codes = ["majority-lost", "split-brain", "token-long", "sbd-inactive"]
-    findings = [Finding(severity=severity, code=code, what="A problem.") for code in codes]
+    findings = [Finding(severity=severity, code=code, what="A problem.", basis=SEEN) for code in codes]
     print_diagnosis(findings, 1, Output(json=False))
     assert [line for line in capsys.readouterr().out.splitlines() if "corotui man" in line] == expected
 

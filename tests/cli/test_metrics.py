@@ -12,6 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from corotui.cli.commands.metrics import _metrics_server
 from corotui.cli.exporter.series import MAX_AGE, BackgroundResults, ring_metrics
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.review.model import Review
 from corotui.directory.directory import Directory
@@ -158,7 +159,7 @@ def test_incomplete_review_is_never_resilient(review: Review | None, success: in
 
 
 def test_review_findings_are_counted_unless_acknowledged() -> None:
-    review = replace(scrapes.REVIEW, acknowledged=(Finding(Severity.WARNING, "single-link", ""),))
+    review = replace(scrapes.REVIEW, acknowledged=(Finding(Severity.WARNING, "single-link", "", basis=SEEN),))
     samples = values(text(RING, background=BackgroundResults(review=review, reviewed_at=50.0)))
     assert {key: value for key, value in samples.items() if "review_findings" in key} == {
         'ha_cluster_review_findings{code="node-unfenceable",node="node3",severity="error"}': 1

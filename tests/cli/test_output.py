@@ -10,6 +10,7 @@ import pytest
 from corotui.cli.main import main
 from corotui.cli.output import Output, action_text, colour_marks, finding_lines
 from corotui.cli.terminal_input import prompt_text
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Evidence, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.ssh.prompts import Secret
 from tests.support.command_line import CommandLine
@@ -27,6 +28,7 @@ FIREWALL = Finding(
         Remedy("open the security group", manual="Open UDP 5405 in the console of your cloud."),
     ),
     ruled_out=("key differs (same hash)",),
+    basis=SEEN,
 )
 
 
@@ -45,12 +47,16 @@ def test_finding_lines_include_evidence_and_fixes() -> None:
 
 
 def test_finding_is_prefixed_with_the_node_name_if_its_text_does_not_mention_the_node() -> None:
-    (line,) = finding_lines(Finding(Severity.WARNING, "clock", "The clock is off.", node="a", place="ntp"), "!")
+    (line,) = finding_lines(
+        Finding(Severity.WARNING, "clock", "The clock is off.", node="a", place="ntp", basis=SEEN), "!"
+    )
     assert line == "! a ntp: The clock is off.  [clock]"
 
 
 def test_command_that_does_not_need_root_is_shown_with_a_dollar_prompt() -> None:
-    finding = Finding(Severity.INFO, "x", "x", remedies=(Remedy("show the user", "a", ("id",), privileged=False),))
+    finding = Finding(
+        Severity.INFO, "x", "x", remedies=(Remedy("show the user", "a", ("id",), privileged=False),), basis=SEEN
+    )
     assert list(finding_lines(finding, "·"))[-1] == "      a $ id"
 
 
@@ -67,7 +73,7 @@ def test_action_text_describes_each_action(action: RemedyAction, text: str) -> N
 
 
 def test_multi_line_findings_are_separated_by_empty_lines(capsys: pytest.CaptureFixture[str]) -> None:
-    short = Finding(Severity.INFO, "x", "x")
+    short = Finding(Severity.INFO, "x", "x", basis=SEEN)
     out = Output(json=False)
     out.findings([short, short])
     assert "\n\n" not in capsys.readouterr().out

@@ -10,6 +10,7 @@ import pytest
 
 from corotui.changes.config.model import Plan
 from corotui.cli import gate, prompts
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
 from corotui.diagnosis.doctor.examine import Examination
 from corotui.diagnosis.resets.consequences import Reset, ResetReason
@@ -74,7 +75,9 @@ def cluster(running: Machines) -> Machines:
     async def examine(*_: object, **__: object) -> Examination:
         if any(machine.log for machine in running.values()):
             return Examination(())
-        return Examination(tuple(Finding(Severity.WARNING, code, "x", remedies=(FIXES[code],)) for code in FIXES))
+        return Examination(
+            tuple(Finding(Severity.WARNING, code, "x", remedies=(FIXES[code],), basis=SEEN) for code in FIXES)
+        )
 
     use(connect=FakeConnections(running), gather_facts=gatherer(addressed_facts), examine=examine)
     return running

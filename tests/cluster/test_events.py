@@ -7,6 +7,7 @@ from dataclasses import fields
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import (
     CommandEnded,
     CommandOutput,
@@ -22,7 +23,7 @@ from corotui.cluster.events import (
 )
 from corotui.cluster.finding import Finding, Severity
 
-FINDING = Finding(Severity.ERROR, "host-firewall", "c's firewall drops UDP 5405", node="c")
+FINDING = Finding(Severity.ERROR, "host-firewall", "c's firewall drops UDP 5405", node="c", basis=SEEN)
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, FindingKey, Remedy, Risk, Severity, by_severity, worst_severity
 from corotui.cluster.subject import Role
 
@@ -18,6 +19,7 @@ findings = st.builds(
     what=st.just("Example finding."),
     node=st.sampled_from([None, "a", "b"]),
     place=st.sampled_from(["", "eth0", "corosync.conf:12"]),
+    basis=st.just(SEEN),
 )
 
 
@@ -55,6 +57,7 @@ def test_finding_json_contains_all_fields() -> None:
         evidence=(Evidence("42 packets", "c", "nft list ruleset"),),
         remedies=(remedy,),
         ruled_out=("key differs: same hash",),
+        basis=SEEN,
     )
     document = json.loads(json.dumps(finding.to_json()))
     assert document["severity"] == "error"
@@ -63,7 +66,7 @@ def test_finding_json_contains_all_fields() -> None:
     assert document["remedies"][0]["risk"] == "node"
     assert document["ruled_out"] == ["key differs: same hash"]
     of_assessment = {"about", "breaks", "links", "is_dormant", "at", "role", "cause", "effects"}
-    assert set(document) == set(Finding.__dataclass_fields__) - of_assessment
+    assert set(document) == set(Finding.__dataclass_fields__) - of_assessment | {"certain", "confirm"}
     effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()
     assert (effect["role"], effect["caused_by"]) == ("effect", {"code": "daemon-stopped", "node": "c", "place": ""})
     in_commands = {"manual_commands", "starts_device", "pacemaker_nodes", "cleans_up", "rebuilds"}

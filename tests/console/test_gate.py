@@ -8,6 +8,7 @@ from functools import partial
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.console import changes
 from corotui.console.background import BackgroundTasks
@@ -70,7 +71,7 @@ async def request(what, console: Operator, _: Machines) -> None:
 
 async def fix(remedy: Remedy, console: Operator, _: Machines) -> None:
     async def check_again() -> list[Finding]:
-        return [Finding(Severity.ERROR, "fault", "x", remedies=(remedy,))]
+        return [Finding(Severity.ERROR, "fault", "x", remedies=(remedy,), basis=SEEN)]
 
     async def on_fixed(_: object) -> None:
         return None
@@ -154,11 +155,11 @@ async def test_outdated_plan_is_replaced_and_runs_after_a_second_confirmation(
 
 async def test_fix_that_reloads_is_planned_from_a_new_diagnosis(console: Operator) -> None:
     async def check_again() -> list[Finding]:
-        return [Finding(Severity.WARNING, "conf-differs", "x", node="node2")]
+        return [Finding(Severity.WARNING, "conf-differs", "x", node="node2", basis=SEEN)]
 
     async def on_fixed(_: object) -> None:
         return None
 
-    shown = Finding(Severity.ERROR, "votes-differ", "x", remedies=(reload_remedy("reload", "node1"),))
+    shown = Finding(Severity.ERROR, "votes-differ", "x", remedies=(reload_remedy("reload", "node1"),), basis=SEEN)
     await changes.fix(console, [shown], check_again=check_again, on_fixed=on_fixed)
     assert console.dialogs == []

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Role, Subject
@@ -293,7 +294,7 @@ async def test_wait_for_quorum_is_shown_once() -> None:
 
 async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
     state = overviews.database()
-    warning = Finding(Severity.WARNING, "fence-device-down", "The device ipmi has failed on node1.")
+    warning = Finding(Severity.WARNING, "fence-device-down", "The device ipmi has failed on node1.", basis=SEEN)
     ring = replace(state.ring, findings=(warning,), pacemaker_severity=Severity.WARNING)
     async with console(replace(state, ring=ring)) as ui:
         assert ui.text.count("ipmi has failed") == 1

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import Install
@@ -181,7 +182,7 @@ async def test_doctor_names_the_node_of_a_manual_command_and_copies_only_the_com
 
 
 async def test_doctor_does_not_count_a_past_incident_as_something_to_fix() -> None:
-    incident = Finding(Severity.WARNING, "incident", "node2 was fenced.", "node2")
+    incident = Finding(Severity.WARNING, "incident", "node2 was fenced.", "node2", basis=SEEN)
     async with console(replace(console_states.ring(), doctor=(incident,))) as ui:
         await ui.press("d")
         assert "node2 was fenced." in ui.text
@@ -189,7 +190,9 @@ async def test_doctor_does_not_count_a_past_incident_as_something_to_fix() -> No
 
 
 async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreachable() -> None:
-    lost = Finding(Severity.ERROR, NODE_UNREACHABLE, "node3 cannot be reached.", console_states.FIREWALL.node)
+    lost = Finding(
+        Severity.ERROR, NODE_UNREACHABLE, "node3 cannot be reached.", console_states.FIREWALL.node, basis=SEEN
+    )
     async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL, lost))) as ui:
         await ui.press("d", "enter", "y")
         assert "node3 cannot be reached." in ui.words

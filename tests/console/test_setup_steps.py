@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.workflow.state import Step
 from tests.support import console_states as states
@@ -11,7 +12,7 @@ from tests.support.open_console import console
 
 
 async def test_commands_and_notes_are_shown_only_on_request():
-    note = Finding(Severity.INFO, "selinux-enforcing", "a-note", "node1")
+    note = Finding(Severity.INFO, "selinux-enforcing", "a-note", "node1", basis=SEEN)
     async with console(replace(states.lacking(), findings_by_step={Step.PREREQUISITES: (*states.MISSING, note)})) as ui:
         assert "a-note" not in ui.text
         await ui.press("o")

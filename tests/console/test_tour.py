@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.console import tour as tour_screen
 from corotui.console.help_topics import help_topic
@@ -22,7 +23,7 @@ from tests.support.states import NOW
 
 RING = console_states.ring()
 LOST = console_states.ring(healthy=False)
-CAUSE = Finding(Severity.ERROR, "host-firewall", "node3's firewall drops UDP 5405.", "node3")
+CAUSE = Finding(Severity.ERROR, "host-firewall", "node3's firewall drops UDP 5405.", "node3", basis=SEEN)
 
 
 def rolled_out(what: str) -> WorkflowState:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.cluster.model import Node
 from corotui.console.dialogs.forms import Form
@@ -102,7 +103,7 @@ async def test_space_switches_the_sudo_field_back_and_forth() -> None:
 
 
 async def test_doctor_keeps_the_likeliest_cause_in_view_when_it_arrives_late() -> None:
-    preliminary = Finding(Severity.ERROR, NODE_UNREACHABLE, "node2 is unreachable.", node="node2")
+    preliminary = Finding(Severity.ERROR, NODE_UNREACHABLE, "node2 is unreachable.", node="node2", basis=SEEN)
     async with console(replace(console_states.ring(), doctor=(preliminary,))) as ui:
         await ui.press("d")
         await ui.become(replace(ui.workflow.state, doctor=(console_states.FIREWALL, preliminary)))

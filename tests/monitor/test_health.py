@@ -15,6 +15,7 @@ from corotui.cli.exporter.series import ring_metrics
 from corotui.cli.outcome import print_outcome
 from corotui.cli.output import Output
 from corotui.cli.ring_output import ring_exit_code
+from corotui.cluster.basis import SEEN
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.model import Cluster, Node
@@ -134,7 +135,7 @@ RISKS = [
     (HealthKind.UNMONITORED, configured("pgsql", is_primary_monitored=False), "resource-no-monitor"),
 ]
 EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
-    HealthKind.SPLIT: replace(corosync(), findings=(Finding(Severity.ERROR, SPLIT_BRAIN, "Split."),)),
+    HealthKind.SPLIT: replace(corosync(), findings=(Finding(Severity.ERROR, SPLIT_BRAIN, "Split.", basis=SEEN),)),
     HealthKind.NO_QUORUM: corosync(NAMES, quorate=False),
     HealthKind.ACTIVE_TWICE: database(vip=replace(VIP, nodes=NAMES)),
     HealthKind.NO_PRIMARY: database(replace(DB, promoted=())),

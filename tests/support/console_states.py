@@ -6,6 +6,7 @@ import hashlib
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan, PlanReport, PlanStep
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import Connection, ProgressState, StepAdvanced
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.model import Cluster, Install, InstallMethod
@@ -44,6 +45,7 @@ LOOPBACK = Finding(
     remedies=(
         Remedy("put 10.77.0.2 in /etc/hosts", "node2", ("sed -i 's/^127.0.1.1 .*/10.77.0.2 node2/' /etc/hosts",)),
     ),
+    basis=SEEN,
 )
 MISSING = tuple(
     Finding(
@@ -52,10 +54,11 @@ MISSING = tuple(
         f"{name}'s firewall drops UDP 5405.",
         name,
         remedies=(Remedy("open UDP 5405", name, ("nft insert rule inet filter input udp dport 5405 accept",)),),
+        basis=SEEN,
     )
     for name in NAMES
 )
-FINE = tuple(Finding(Severity.OK, f"fine-{i}", "Check passed.", name) for name in NAMES for i in range(4))
+FINE = tuple(Finding(Severity.OK, f"fine-{i}", "Check passed.", name, basis=SEEN) for name in NAMES for i in range(4))
 FIREWALL = Finding(
     Severity.ERROR,
     "host-firewall",
@@ -75,6 +78,7 @@ FIREWALL = Finding(
         ),
     ),
     ruled_out=("key differs (same hash)", "address gone (10.77.0.3 is there)"),
+    basis=SEEN,
 )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
@@ -12,7 +13,9 @@ from corotui.workflow.unasked_diagnosis import diagnosed_event
 from tests.support.incident_logs import START, log_set
 
 RULE = '"udp dport 5405 drop" has dropped 183 packets'
-FIREWALL = Finding(Severity.ERROR, "host-firewall", "The firewall on b drops it.", "b", evidence=(Evidence(RULE),))
+FIREWALL = Finding(
+    Severity.ERROR, "host-firewall", "The firewall on b drops it.", "b", evidence=(Evidence(RULE),), basis=SEEN
+)
 CUT_OFF = """
     102 ac corosync [KNET  ] link: host: 2 link: 0 is down
     102 b corosync [KNET  ] link: host: 1 link: 0 is down

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from corotui.changes.reboot.model import RebootRequest, RebootStep
 from corotui.changes.reboot.record import NodeProgress, RebootRecord
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import ProgressState, Waiting
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
@@ -81,7 +82,9 @@ def without_node3() -> WorkflowState:
     db = replace(overviews.DB, nodes=NAMES[:2], stopped_instances=1)
     nodes = (*overviews.NODES[:2], replace(overviews.NODES[2], online=False, standby=True))
     base = console_states.ring(healthy=False)
-    lost = Finding(Severity.ERROR, NODE_UNREACHABLE, "node3 is unreachable: no route to host.", node="node3")
+    lost = Finding(
+        Severity.ERROR, NODE_UNREACHABLE, "node3 is unreachable: no route to host.", node="node3", basis=SEEN
+    )
     base = replace(base, ring=replace(base.ring, findings=(lost,)))
     return overviews.with_services(db, overviews.VIP, overviews.POWER, base=base, nodes=nodes)
 

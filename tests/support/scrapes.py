@@ -11,6 +11,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.registry import Collector
 
 from corotui.cli.exporter.series import BackgroundResults, ring_metrics
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.model import Ring
@@ -26,7 +27,7 @@ from tests.support import changing_rings as rings
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
 
 NOW = 104.0
-REVIEW = Review(findings=(Finding(Severity.ERROR, "node-unfenceable", "", "node3"),))
+REVIEW = Review(findings=(Finding(Severity.ERROR, "node-unfenceable", "", "node3", basis=SEEN),))
 _STATUS = json.loads(lzma.decompress((RECORDINGS / "states-3.0.0.json.xz").read_bytes()))
 
 

@@ -7,6 +7,7 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from corotui.changes.config.model import Plan
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import Finding, Remedy, Severity
@@ -82,7 +83,7 @@ def link(
 
 def finding(code: str = "host-firewall", node: str = "node2", *, commands: tuple[str, ...] = ("true",)) -> Finding:
     remedy = Remedy(f"fix {code}", node, commands, manual="" if commands else "Do it by hand.")
-    return Finding(Severity.ERROR, code, f"{code} on {node}.", node=node, remedies=(remedy,))
+    return Finding(Severity.ERROR, code, f"{code} on {node}.", node=node, remedies=(remedy,), basis=SEEN)
 
 
 def plan(*, empty: bool = False, summary: tuple[str, ...] = (), failed_checks: tuple[Refusal, ...] = ()) -> Plan:

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.changes.fix import impact as fix_impact
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
 from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
@@ -62,7 +63,9 @@ FENCED = {"cib": POWER}
 
 
 def findings_of(*remedies: Remedy) -> list[Finding]:
-    return [Finding(Severity.ERROR, "fault", "x", node=remedy.node, remedies=(remedy,)) for remedy in remedies]
+    return [
+        Finding(Severity.ERROR, "fault", "x", node=remedy.node, remedies=(remedy,), basis=SEEN) for remedy in remedies
+    ]
 
 
 def start(node: str, **more) -> Remedy:
@@ -426,6 +429,8 @@ def test_remedy_as_json_lists_the_commands_that_start_the_daemons() -> None:
 
 
 def test_start_of_a_node_announces_the_resource_that_is_still_active_there() -> None:
-    twice = Finding(Severity.ERROR, "address-twice", "", place="10.0.0.9", remedies=(Remedy("remove it", "node3"),))
+    twice = Finding(
+        Severity.ERROR, "address-twice", "", place="10.0.0.9", remedies=(Remedy("remove it", "node3"),), basis=SEEN
+    )
     starts = [Remedy("start", node, starts_corosync=True) for node in ("node2", "node3")]
     assert [len(list(fix_impact.leftover_warnings([twice], [start]))) for start in starts] == [0, 1]

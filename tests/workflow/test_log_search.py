@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -19,8 +20,8 @@ from tests.support.ring_outputs import node_view
 
 NAMES = ("node1", "node2")
 NODES = [NodeEvidence(name, node_view(name), ring_log=NodeLog(name, 0.0, 1.0)) for name in NAMES]
-RISK = Finding(Severity.WARNING, "not-enabled", "", role=Role.RISK)
-PROBLEM = Finding(Severity.ERROR, "resource-failed", "", role=Role.PROBLEM)
+RISK = Finding(Severity.WARNING, "not-enabled", "", role=Role.RISK, basis=SEEN)
+PROBLEM = Finding(Severity.ERROR, "resource-failed", "", role=Role.PROBLEM, basis=SEEN)
 
 
 @pytest.fixture

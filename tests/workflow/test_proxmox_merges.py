@@ -10,6 +10,7 @@ import pytest
 
 from corotui.changes.config.proxmox.database import SAVE_DATABASE
 from corotui.changes.fix.remedies import FixFailedError
+from corotui.cluster.basis import SEEN
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node
@@ -42,7 +43,9 @@ MEMBER = Pmxcfs(PmxcfsState.OK, conf_sha256=sha256_of(CONF), conf_version=1, wri
 OUTSIDE = replace(MEMBER, state=PmxcfsState.READ_ONLY, writes=90)
 DIVERGED = replace(OUTSIDE, writes=150, guests={})
 STANDALONE = Pmxcfs(PmxcfsState.STANDALONE, writes=5, guests={})
-FIREWALL = Finding(Severity.ERROR, "host-firewall", "x", "node3", remedies=(Remedy("open", "node3", ("nft flush",)),))
+FIREWALL = Finding(
+    Severity.ERROR, "host-firewall", "x", "node3", remedies=(Remedy("open", "node3", ("nft flush",)),), basis=SEEN
+)
 # The commands that are answered instead of run, by a part of their text.
 STEPS = {
     SAVE_DATABASE: "save",

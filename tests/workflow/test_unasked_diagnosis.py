@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.examine import Agents, Examination
 from corotui.directory.directory import Directory
@@ -24,7 +25,7 @@ from tests.support.fake_dependencies import use
 from tests.support.open_workflow import opened
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes, remove_from_ring
 
-STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on node3.", "node3")
+STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on node3.", "node3", basis=SEEN)
 
 
 class Scene:
@@ -163,7 +164,9 @@ async def test_diagnosis_during_which_the_fault_ends_is_neither_shown_nor_announ
 
 async def test_certain_cause_is_kept_although_the_symptoms_change_during_the_diagnosis(scene: Scene) -> None:
     doctor = SlowDoctor()
-    doctor.finding = Finding(Severity.ERROR, "port-in-use", "Another program has the port on node3.", "node3")
+    doctor.finding = Finding(
+        Severity.ERROR, "port-in-use", "Another program has the port on node3.", "node3", basis=SEEN
+    )
     scene.stop_node3()
     async with scene.watching():
         await scene.until(lambda: doctor.calls)

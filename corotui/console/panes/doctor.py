@@ -59,8 +59,8 @@ def render_doctor(
     for finding in causes:
         shown = finding if has_evidence else replace(finding, evidence=(), ruled_out=())
         if guidance.finding is not None and finding.key == guidance.finding.key:
-            others = guidance.other_remedies if is_brief else finding.remedies[1:]
-            items.append(render_cause(replace(shown, remedies=others), context, step))
+            others = guidance.other_remedies if is_brief else guidance.remedies[1:]
+            items.append(render_cause(replace(guidance.without_test(shown), remedies=others), context, step))
         else:
             items.append(render_cause(shown, context))
     return sections(
@@ -87,6 +87,8 @@ def _render_step(guidance: Guidance, context: RenderContext) -> list[Row]:
     step = f"{guidance.title}, then press r."
     if guidance.is_automatic:
         step = f"{guidance.title}. Press Enter."
+    elif guidance.is_test:
+        step = f"{guidance.title}. If it is confirmed, press f."
     elif guidance.alternative is not None:
         step += " If you cannot do that, press f."
     elif guidance.finding is not None and guidance.finding.chosen_remedies:  # a retry, after the manual step
@@ -149,9 +151,10 @@ class DoctorPane(QueryPane):
     def enter_key(self) -> KeyBinding:
         fix, again, *_ = self.key_bindings(self.state)
         finding = find_selected(self.state.doctor or (), self.selected)
-        # Enter must not lead to the declaration of a dead node while the next step is to power it on.
+        # Enter must not lead to the declaration of a dead node while the next step is to power it on, nor to
+        # the fix of a cause that is not confirmed.
         guidance = self.workflow.doctor.guidance
-        is_alternative = finding == guidance.finding and guidance.alternative is not None
+        is_alternative = finding == guidance.finding and (guidance.is_test or guidance.alternative is not None)
         return replace(fix if finding and finding.chosen_remedies and not is_alternative else again, key="enter")
 
     def fix(self, *findings: Finding) -> None:

@@ -41,9 +41,10 @@ def render_findings(findings: Sequence[Finding], context: RenderContext) -> list
 def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[str] = ()) -> list[Row]:
     """Return a finding with its explanation and its first fix. `also_on` are the other nodes that have it."""
     also = f" Also on {format_list(also_on, most=MAX_NAMES)}." if also_on else ""
-    rows = context.text(finding.what + also, first=StyledLine(" ", mark(finding.severity)))
+    rows = context.text(finding.headline + also, first=StyledLine(" ", mark(finding.severity)))
     if finding.why and finding.severity in (Severity.ERROR, Severity.WARNING):
         rows += context.note(finding.why, first="   ")
+    rows += _render_test(finding, context, "   ")
     for remedy in finding.remedies[:1]:
         if remedy.is_automatic:
             title = f"{remedy.title}, and likewise on the others" if also_on else remedy.title
@@ -55,10 +56,11 @@ def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[s
 def render_cause(finding: Finding, context: RenderContext, step: Sequence[Row] = ()) -> list[Row]:
     """Return a diagnosed cause, its explanation and its fixes, then its evidence. `step` precedes the fixes."""
     prefix = f"{finding.node}: " if finding.node and finding.node not in finding.what else ""
-    headline = prefix + finding.what + ("" if finding.certain else " (likely)")
+    headline = prefix + finding.headline
     rows = context.text(headline, style=_HEADLINES.get(finding.severity, ""), first=mark(finding.severity))
     if finding.why:
         rows += context.note(finding.why, first="  ")
+    rows += _render_test(finding, context, "  ")
     rows += step
     for remedy in finding.remedies:
         rows += context.text(remedy.title or "apply the fix", first=StyledLine(("  Fix: ", "accent")), indent=2)
@@ -66,6 +68,12 @@ def render_cause(finding: Finding, context: RenderContext, step: Sequence[Row] =
     for effect in finding.effects:
         rows += context.note(effect, first=faint("  Effect: "))
     return item(finding.key, rows, render_evidence(finding, context))
+
+
+def _render_test(finding: Finding, context: RenderContext, indent: str) -> list[Row]:
+    if not finding.basis.test:
+        return []
+    return context.text(finding.basis.test, first=StyledLine((f"{indent}To confirm: ", "accent")), indent=len(indent))
 
 
 def render_evidence(finding: Finding, context: RenderContext) -> list[Row]:

@@ -119,7 +119,7 @@ def _render_headlines(findings: Sequence[Finding], context: RenderContext, most:
         return _cut(context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity)), most, context)
     rows = []
     for finding in findings[:most]:
-        line = StyledLine(mark(finding.severity), (finding.what, _STYLES[finding.severity]))
+        line = StyledLine(mark(finding.severity), (finding.headline, _STYLES[finding.severity]))
         rows.append(Row(line.truncate(context.width)))
     if len(findings) > most:
         more = faint(f"  +{len(findings) - most} more")
@@ -134,11 +134,11 @@ def render_diagnosis(
     if not diagnosis.problems:
         return []
     first, *others = diagnosis.problems
-    rows = _render_cause(first, first.what, context)
+    rows = _render_cause(first, first.headline, context)
     guidance = diagnosis.guidance
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in guidance.impact:
-        rows += _cut(context.text(effect.what, first="  "), _MAX_CAUSE_LINES, context)  # the next step is about it
+        rows += _cut(context.text(effect.headline, first="  "), _MAX_CAUSE_LINES, context)  # the next step is about it
     if guidance.impact and others:  # it may follow from another problem than the first
         rows = context.text(guidance.impact, style="strong") + rows
     elif guidance.impact:
@@ -161,7 +161,9 @@ def render_earlier_diagnosis(
     """Return the causes of a diagnosis whose symptoms have changed, with their time, beside the present findings."""
     causes = diagnosis.lasting_causes(ring)[:most]
     rows = [
-        row for item in causes for row in _render_cause(item, f"At {format_clock(diagnosis.at)}: {item.what}", context)
+        row
+        for item in causes
+        for row in _render_cause(item, f"At {format_clock(diagnosis.at)}: {item.headline}", context)
     ]
     if not rows:
         return []
@@ -174,8 +176,6 @@ def render_earlier_diagnosis(
 
 
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:
-    if not finding.certain:
-        text += " (likely)"
     rows = context.text(text, style=_STYLES[finding.severity], first=mark(finding.severity))
     return _cut(rows, _MAX_CAUSE_LINES, context)
 

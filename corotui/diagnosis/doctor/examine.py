@@ -10,6 +10,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PACKET_LOSS,
@@ -354,7 +355,9 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
     if not pending:
         return tuple(findings)
     has = "has" if len(pending) == 1 else "have"
-    note = Finding(Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.")
+    note = Finding(
+        Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.", basis=UNAUDITED
+    )
     return (*(finding for finding in findings if not _is_only_pending(finding, pending)), note)
 
 

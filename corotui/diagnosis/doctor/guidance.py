@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
@@ -27,7 +28,7 @@ class Guidance:
     outage: str = ""
     """The sentences about what clients lack, and about what Pacemaker is waiting for."""
     finding: Finding | None = None
-    """The finding whose first remedy is the next step. Its other remedies are alternatives."""
+    """The finding that the next step is for."""
     awaited: str = ""
     """What will probably happen without help, if the next step is to wait for that."""
     clients: str = ""
@@ -39,15 +40,29 @@ class Guidance:
         return f"{self.outage} {self.clients}".strip()
 
     @property
+    def is_test(self) -> bool:
+        """True if the next step is to confirm the finding, because corotui must not act on a guess."""
+        return self.finding is not None and not self.finding.certain and self.finding.remedies[0].is_automatic
+
+    @property
+    def remedies(self) -> tuple[Remedy, ...]:
+        """The next step, and then its alternatives, or the fixes that follow it."""
+        if self.finding is None:
+            return ()
+        if self.is_test:
+            return (Remedy("confirm this cause", manual=self.finding.basis.test), *self.finding.remedies)
+        return self.finding.remedies
+
+    @property
     def remedy(self) -> Remedy | None:
-        return None if self.finding is None else self.finding.remedies[0]
+        return next(iter(self.remedies), None)
 
     @property
     def title(self) -> str:
         """The next step as an imperative phrase. A fix for several nodes runs on all of them."""
         if self.finding is None:
             return f"wait for {self.awaited}" if self.awaited else ""
-        first = self.finding.remedies[0]
+        first = self.remedies[0]
         others = [remedy.node for remedy in self.finding.chosen_remedies[1:] if remedy.node and first.is_automatic]
         return f"{first.title}, and likewise on {format_list(others, most=4)}" if others else first.title
 
@@ -68,7 +83,11 @@ class Guidance:
         if self.finding is None:
             return ()
         nodes = {remedy.node for remedy in self.finding.chosen_remedies[1:]} if self.is_automatic else set()
-        return tuple(item for item in self.finding.remedies[1:] if not (item.is_automatic and item.node in nodes))
+        return tuple(item for item in self.remedies[1:] if not (item.is_automatic and item.node in nodes))
+
+    def without_test(self, finding: Finding) -> Finding:
+        """Return the finding of the next step without its test, if that is shown as the step."""
+        return replace(finding, basis=finding.basis.without_test()) if self.is_test else finding
 
     def step_for(self, problem: Finding) -> str:
         """Return the next step if it is for this problem or for one of its effects, and otherwise ""."""
@@ -89,7 +108,7 @@ class Guidance:
             "node": finding.node,
             "automatic": self.is_automatic,
             "has_alternative": self.alternative is not None,
-            "remedies": [remedy.to_json() for remedy in finding.remedies],
+            "remedies": [remedy.to_json() for remedy in self.remedies],
         }
 
 

@@ -293,6 +293,7 @@ def _finding(finding: Finding) -> str:
             _element("h3", finding.what, finding.severity.value),
             _element("p", f"{_SEVERITY_LABELS[finding.severity]}, {certainty}, {finding.code}", "context"),
             _element("p", finding.why) if finding.why else "",
+            _element("p", f"To confirm: {finding.basis.test}") if finding.basis.test else "",
             *(_element("p", f"Effect: {text}") for text in finding.effects),
             _bullet_list((*evidence, *(f"Ruled out: {cause}" for cause in finding.ruled_out))),
             *map(_remedy, finding.remedies),

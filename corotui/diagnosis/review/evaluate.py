@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_list
@@ -100,6 +101,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             why=consequence
             or f"If {node} fails, Pacemaker recovers nothing until an operator confirms that it is off.",
             remedies=(_manual("make the node fenceable", _FENCE_ADVICE.format(quote(evidence.pacemaker_name(node)))),),
+            basis=UNAUDITED,
         )
     elif failure.component is Component.LINK and (failure.lost or not failure.keeps_quorum):
         yield Finding(
@@ -108,6 +110,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             f"The cluster splits if link {failure.subject} fails, because no other link connects all nodes.",
             why=consequence,
             remedies=(_link_remedy(evidence, failure),),
+            basis=UNAUDITED,
         )
     elif not failure.keeps_quorum:
         yield Finding(
@@ -117,15 +120,21 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             node,
             why=consequence,
             remedies=(_quorum_remedy(evidence),),
+            basis=UNAUDITED,
         )
     elif consequence and not is_all_unmanaged(evidence):  # maintenance mode has its own finding
         advice = "Check the constraints, fail counts and standby nodes with `crm_mon -1 -rfL`."
         yield Finding(
-            Severity.ERROR, "failure-stops-service", consequence, node, remedies=(_manual("allow recovery", advice),)
+            Severity.ERROR,
+            "failure-stops-service",
+            consequence,
+            node,
+            remedies=(_manual("allow recovery", advice),),
+            basis=UNAUDITED,
         )
     if evidence.resources and any(item.fate is Fate.UNKNOWN and item.caveat is None for item in outcome.services):
         what = f"Pacemaker's reaction to a failure of {_subject(failure)} is unknown, because `crm_simulate` failed."
-        yield Finding(Severity.ERROR, "review-incomplete", what, node)
+        yield Finding(Severity.ERROR, "review-incomplete", what, node, basis=UNAUDITED)
 
 
 def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
@@ -133,7 +142,7 @@ def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
     if names := list(dict.fromkeys(item.service for item in services if item.fate is Fate.UNKNOWN and item.caveat)):
         what = f"corotui cannot predict a takeover of {format_list(names, most=4)}."
         why = "In a scale-out system, the agent decides between a local recovery and a takeover by the other site."
-        yield Finding(Severity.WARNING, "review-incomplete", what, why=why)
+        yield Finding(Severity.WARNING, "review-incomplete", what, why=why, basis=UNAUDITED)
 
 
 _FENCE_ADVICE = (

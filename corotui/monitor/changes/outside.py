@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import TypeVar
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
@@ -128,6 +129,7 @@ class OutsideChanges:
                     manual="Run `corotui pull`. In the console, press g in the Rollout step.",
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 

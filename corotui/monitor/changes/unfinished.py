@@ -7,6 +7,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
@@ -126,7 +127,9 @@ class UnfinishedChange:
         subject = self.title or "A corotui change"
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
-            return Finding(Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why)
+            return Finding(
+                Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why, basis=UNAUDITED
+            )
         needed = "a recovery from its own directory" if self.needs_directory else "`corotui recover`"
         what = f"{subject} is unfinished and needs {needed}. {self.details}"
         why = "No other change can be applied until then."
@@ -134,7 +137,7 @@ class UnfinishedChange:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
         elif self.allows_cleanup:
             why = "Until then, only `corotui cleanup` is possible."
-        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(self.recovery,))
+        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(self.recovery,), basis=UNAUDITED)
 
     def to_json(self) -> dict[str, object]:
         """Return the change as a JSON object."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -72,7 +73,7 @@ def _effect_finding(view: PacemakerView, resources: Sequence[Resource]) -> Findi
     explanation = explain(view, resources[0])
     reason = f"of {explanation.root.name}" if explanation.path else describe(explanation.obstacles)
     what = f"{format_list(names, most=6)} {'is' if len(names) == 1 else 'are'} down because {reason}."
-    return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0])
+    return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0], basis=UNAUDITED)
 
 
 def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
@@ -95,7 +96,14 @@ def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         why = f"As a result, {format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down. {why}"
     evidence = obstacle_evidence(view, root, failures)
     return Finding(
-        Severity.WARNING, RESOURCE_STOPPED, what, place=root.name, why=why, evidence=evidence, remedies=remedies
+        Severity.WARNING,
+        RESOURCE_STOPPED,
+        what,
+        place=root.name,
+        why=why,
+        evidence=evidence,
+        remedies=remedies,
+        basis=UNAUDITED,
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
@@ -214,6 +215,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
                 place=device.name,
                 why="Pacemaker no longer has a record of that failure.",
                 remedies=(cleanup_remedy(view.state, device, may_fail_again=False),),
+                basis=UNAUDITED,
             )
     if view.depth is not Depth.STATUS and not state.resources and lacks_fence_device(view):
         yield _nothing_can_start(view)
@@ -236,6 +238,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             f"{format_list(nodes, most=4)} cannot be fenced because {gap}.",
             why="If such a node fails, Pacemaker recovers none of its resources.",
             remedies=(Remedy("repair fencing", manual=manual),),
+            basis=UNAUDITED,
         )
 
 
@@ -248,6 +251,7 @@ def _nothing_can_start(view: PacemakerView) -> Finding:
         "No service can start without a fence device.",
         why="Without fencing, a service can run on two nodes and damage its data.",
         remedies=(Remedy("add a fence device", manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -261,6 +265,7 @@ def _fencing_off(view: PacemakerView) -> Finding:
         f"Fencing is disabled ({option}=false), although the cluster has {names}.",
         why="A lost node is assumed to be off, so a resource can run twice. A failed stop blocks its resource.",
         remedies=(Remedy("enable fencing", manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -277,6 +282,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
             place=device.name,
             evidence=evidence,
             remedies=(cleanup_remedy(view.state, device, may_fail_again=not is_stale),),
+            basis=UNAUDITED,
         )
     failed = {other.name for other in view.state.fence_devices if other.state != "running"}
     exposed = []
@@ -301,6 +307,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
         why=why,
         evidence=evidence,
         remedies=(cleanup_remedy(view.state, device, may_fail_again=True),),
+        basis=UNAUDITED,
     )
 
 
@@ -311,6 +318,7 @@ def _unfenced_finding(state: Pacemaker) -> Finding:
         f"Fencing is disabled, which endangers the data of {format_list(state.unfenced_data, most=3)}.",
         why="Pacemaker assumes that a lost node is off. If the node is still running, two nodes write simultaneously.",
         remedies=(Remedy("enable fencing", manual="Run `corotui fencing add`, or configure SBD."),),
+        basis=UNAUDITED,
     )
 
 

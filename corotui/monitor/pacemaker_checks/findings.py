@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
@@ -80,7 +81,9 @@ class PacemakerChecks:
 
 def hold_finding(resource: str, node: str, why: str) -> Finding:
     """Return the finding for a constraint that the doctor has added."""
-    return Finding(Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why)
+    return Finding(
+        Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why, basis=UNAUDITED
+    )
 
 
 def _unfinished_repairs(state: Pacemaker) -> Iterator[Finding]:
@@ -91,7 +94,7 @@ def _unfinished_repairs(state: Pacemaker) -> Iterator[Finding]:
         if any(replica.is_suspended for replica in resource.replicas.values()):
             what = f"The synchronous replication of {resource.name} is suspended."
             why = "A failover can lose acknowledged writes. Run `corotui doctor` for the next step."
-            yield Finding(Severity.WARNING, SUSPENDED, what, place=resource.name, why=why)
+            yield Finding(Severity.WARNING, SUSPENDED, what, place=resource.name, why=why, basis=UNAUDITED)
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None, cib: Cib | None = None) -> Ring:
@@ -153,7 +156,7 @@ def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Findi
         why = "After a failure, Pacemaker may promote a standby that is not in sync."
     elif any(service.main.needs_promotion and service.main.lacks_successor for service in services):
         why = f"No standby can be promoted. {why}"
-    return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why)]
+    return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why, basis=UNAUDITED)]
 
 
 def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Finding]:
@@ -162,7 +165,7 @@ def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Findi
     if not failed or any(finding.code == FAILED for finding in found):
         return []
     what = f"{failed[0].name} has failed on {format_list(failed[0].failed_on, most=4)}."
-    return [Finding(Severity.WARNING, FAILED, what, place=failed[0].name)]
+    return [Finding(Severity.WARNING, FAILED, what, place=failed[0].name, basis=UNAUDITED)]
 
 
 def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -177,7 +180,9 @@ def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator
         nodes = sorted({failure.node for failure in view.failures(resource)})
         what = f"{resource.name} failed on {format_list(nodes, most=4)} earlier."
         remedy = failure_remedy(view, resource, may_fail_again=False)
-        yield Finding(Severity.INFO, "resource-failed-once", what, place=resource.name, remedies=(remedy,))
+        yield Finding(
+            Severity.INFO, "resource-failed-once", what, place=resource.name, remedies=(remedy,), basis=UNAUDITED
+        )
 
 
 def _unfenced_pair(state: Pacemaker, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -187,6 +192,7 @@ def _unfenced_pair(state: Pacemaker, found: Sequence[Finding]) -> Iterator[Findi
             "fencing-off",
             "Fencing is disabled in this two-node cluster.",
             why="If the nodes lose contact, both will run every resource and write to shared data.",
+            basis=UNAUDITED,
         )
 
 
@@ -201,4 +207,5 @@ def _tickets(state: Pacemaker) -> Iterator[Finding]:
                 f"The ticket {ticket.name} {condition}.",
                 why=f"Without the ticket, Pacemaker does not start or promote {format_list(waiting, most=3)}. This is "
                 "normal at a standby site.",
+                basis=UNAUDITED,
             )

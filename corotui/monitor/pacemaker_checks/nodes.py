@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import (
     SEPARATE_RINGS,
@@ -41,7 +42,7 @@ def general_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         return (_unknown(state),)
     if state.standing is PacemakerStatus.UNUSED:
         what = "Pacemaker is installed but has no resources."
-        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed."),)
+        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed.", basis=UNAUDITED),)
     if state.standing is PacemakerStatus.STOPPED:
         nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.is_responding]
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
@@ -62,6 +63,7 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
         why="The cluster is split, and each partition has its own Pacemaker.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
         about=(Subject(Part.UNITY),),
+        basis=UNAUDITED,
     )
 
 
@@ -88,6 +90,7 @@ def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
             node=state.asked,
             why="Dependencies, fail counts and the coverage of the fence devices were not checked.",
             remedies=(Remedy("check Pacemaker", manual=f"Run `cibadmin --query` on {state.asked}."),),
+            basis=UNAUDITED,
         )
 
 
@@ -95,7 +98,7 @@ def _unknown(state: Pacemaker) -> Finding:
     if state.query_problem is QueryProblem.TOO_LARGE:
         what = f"Pacemaker's status is larger than {OUTPUT_LIMIT >> 20} MiB, so the resource states are unknown."
         remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
-        return Finding(Severity.WARNING, PACEMAKER_UNKNOWN, what, node=state.asked, remedies=(remedy,))
+        return Finding(Severity.WARNING, PACEMAKER_UNKNOWN, what, node=state.asked, remedies=(remedy,), basis=UNAUDITED)
     if state.query_problem is QueryProblem.NO_RESPONSE:
         fault = "crm_mon fails" if state.query_error else "Pacemaker is not responding"
         return Finding(
@@ -111,6 +114,7 @@ def _unknown(state: Pacemaker) -> Finding:
                     manual=f"Run `crm_mon --one-shot` and `systemctl status pacemaker` on {state.asked}.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     manual = "Run `corotui set-login --sudo` (with a host, use --sudo), or add the SSH user to the group haclient."
     return Finding(
@@ -119,6 +123,7 @@ def _unknown(state: Pacemaker) -> Finding:
         "The SSH user has no permission to query Pacemaker, so the resource states are unknown.",
         why="Only root and the members of the group haclient can query Pacemaker.",
         remedies=(Remedy("allow the user to query Pacemaker", manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -148,6 +153,7 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
             )
             for node in nodes
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -185,6 +191,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             why="Resources keep running but are unmanaged, so failed resources are not restarted or moved.",
             evidence=_origin(state, "maintenance-mode"),
             remedies=(remedy,),
+            basis=UNAUDITED,
         )
     if state.stops_all:
         yield Finding(
@@ -193,6 +200,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "All resources are disabled.",
             why="`stop-all-resources` is set.",
             remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
+            basis=UNAUDITED,
         )
     if len(state.members) > 2 and state.no_quorum_policy == "ignore":
         yield Finding(
@@ -200,6 +208,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "quorum-policy",
             "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
             why="If the cluster splits, every partition will start every resource.",
+            basis=UNAUDITED,
         )
 
 
@@ -212,6 +221,7 @@ def remembered_node(name: str, asked: str | None) -> Finding:
         node=asked,
         why="The node was removed only from corosync.conf. After a full restart, Pacemaker may wait for its fencing.",
         remedies=(Remedy(f"remove {name} from Pacemaker", asked, (command("crm_node", "-R", name, "--force"),)),),
+        basis=UNAUDITED,
     )
 
 
@@ -245,6 +255,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 remedies=(
                     command_remedy(f"take {node.name} out of standby", PacemakerChange.END_STANDBY, state, node.name),
                 ),
+                basis=UNAUDITED,
             )
         elif node.maintenance:
             yield Finding(
@@ -259,6 +270,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                         f"end maintenance mode on {node.name}", PacemakerChange.END_NODE_MAINTENANCE, state, node.name
                     ),
                 ),
+                basis=UNAUDITED,
             )
 
 
@@ -336,6 +348,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_
         why=why,
         evidence=failure_evidence([*attempts[:1], *connection_failures]),
         remedies=remedies,
+        basis=UNAUDITED,
     )
 
 

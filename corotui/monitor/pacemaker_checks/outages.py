@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import field, replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.pacemaker_checks.codes import DISABLED, FAILED, NOT_PROMOTED, RESOURCE_STOPPED
@@ -114,7 +115,7 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         why=" ".join(why),
         evidence=(*obstacle_evidence(view, root, obstacles)[:5], *paths),
         remedies=obstacle_remedies(view, root, obstacles),
-        certain=outage.kind is not ObstacleKind.UNKNOWN,
+        basis=unaudited(outage.kind is not ObstacleKind.UNKNOWN),
     )
     if outage.kind is ObstacleKind.FAILURE:
         finding = _with_other_obstacles(view, root, finding)

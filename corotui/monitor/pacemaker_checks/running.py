@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -96,7 +97,7 @@ def _missing_parts(view: PacemakerView) -> Iterator[Finding]:
             why=f"The service is running on {format_list(service.main.working, most=4)}.",
             evidence=obstacle_evidence(view, root, obstacles),
             remedies=obstacle_remedies(view, root, obstacles),
-            certain=obstacles[0].kind is not ObstacleKind.UNKNOWN,
+            basis=unaudited(obstacles[0].kind is not ObstacleKind.UNKNOWN),
         )
 
 
@@ -106,7 +107,7 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
     if view.config(resource).meta_value("multiple-active") == "block":
         why += " The resource has multiple-active=block, so Pacemaker does not stop either instance."
     what = f"{resource.name} is {role} on {format_list(nodes)} simultaneously."
-    return Finding(Severity.ERROR, RUNS_TWICE, what, place=resource.name, why=why)
+    return Finding(Severity.ERROR, RUNS_TWICE, what, place=resource.name, why=why, basis=UNAUDITED)
 
 
 def _orphan(view: PacemakerView, resource: Resource) -> Finding:
@@ -119,6 +120,7 @@ def _orphan(view: PacemakerView, resource: Resource) -> Finding:
         f"{format_list(resource.nodes)}{reason}.",
         place=resource.name,
         evidence=obstacle_evidence(view, resource, obstacles),
+        basis=UNAUDITED,
     )
 
 
@@ -147,7 +149,7 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
-        certain=has_failover or is_replicated or recovers is not None,
+        basis=unaudited(has_failover or is_replicated or recovers is not None),
     )
 
 
@@ -184,6 +186,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         why=f"The last failure was at {format_datetime(failures[0].at)}." if failures[0].at else "",
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
+        basis=UNAUDITED,
     )
 
 
@@ -214,6 +217,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
                 place=resource.name,
                 remedies=(Remedy(f"monitor {resource.name}", manual=manual),),
                 breaks=services_of(view, [resource.name]),
+                basis=UNAUDITED,
             )
     for obstacle, resources in unmanaged.items():
         first = next((resource for resource in resources if resource.name in dead), resources[0])
@@ -233,6 +237,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
             why=f"{why} The setting also applies to {format_list(others, most=8)}." if others else why,
             remedies=obstacle_remedies(view, first, [obstacle]),
             breaks=services_of(view, [resource.name for resource in resources if resource.name in dead]),
+            basis=UNAUDITED,
         )
 
 
@@ -245,6 +250,7 @@ def _unhealthy_nodes(view: PacemakerView) -> Iterator[Finding]:
             f"Resources cannot run on {format_list(sorted({item.node for item in obstacles}), most=4)} because "
             f"{describe(obstacles)}.",
             remedies=obstacle_remedies(view, view.state.service_resources[0], obstacles),
+            basis=UNAUDITED,
         )
 
 
@@ -259,4 +265,5 @@ def _monitor_findings(names: Sequence[str]) -> Iterator[Finding]:
         f"Pacemaker would not notice a failure of {format_list(names, most=3)}.",
         why="A monitor action is missing or disabled, so the resource is shown as running even after it has died.",
         remedies=(Remedy("monitor the resource", manual=manual),),
+        basis=UNAUDITED,
     )

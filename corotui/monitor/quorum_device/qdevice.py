@@ -10,6 +10,7 @@ from dataclasses import field
 from functools import partial
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.gaps import Topic
@@ -426,6 +427,7 @@ def _not_running(report: QdeviceReport) -> Finding:
             *_log(report),
         ),
         remedies=(start if report.installed else manual,),
+        basis=UNAUDITED,
     )
 
 
@@ -451,6 +453,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
             why="Without the certificate, corosync-qdevice fails to start or qnetd rejects its connection.",
             evidence=(Evidence("no certificate named Cluster Cert", node, CLUSTER_CERTIFICATE), *_log(report)),
             remedies=(renew,),
+            basis=UNAUDITED,
         )
         return
     yield from _validity(report, "cluster", certificate, CLUSTER_CERTIFICATE, renew)
@@ -467,6 +470,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
                 *_state(report),
             ),
             remedies=(renew,),
+            basis=UNAUDITED,
         )
     if cluster_name and certificate.subject != cluster_name:
         yield Finding(
@@ -477,6 +481,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
             why="qnetd accepts a node only if the name in its certificate matches its cluster name.",
             evidence=(Evidence(f'Subject: "CN={certificate.subject}"', node, CLUSTER_CERTIFICATE), *_state(report)),
             remedies=(renew,),
+            basis=UNAUDITED,
         )
 
 
@@ -538,6 +543,7 @@ def _validity(
         why=why,
         evidence=evidence,
         remedies=remedies,
+        basis=UNAUDITED,
     )
 
 
@@ -560,6 +566,7 @@ def _unread(reports: Sequence[QdeviceReport]) -> Finding:
                 manual=f"Run `corotui qdevice add {first.host}`, which restarts the service and verifies the vote.",
             ),
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -599,6 +606,7 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
                 "If the service fails, `journalctl -u corosync-qnetd` shows the reason.",
             ),
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -616,7 +624,7 @@ def _not_connected(report: QdeviceReport) -> Finding:
         node=report.node,
         why=why,
         evidence=(*_state(report), *_log(report)),
-        certain=False,
+        basis=unaudited(False),
     )
 
 
@@ -636,7 +644,7 @@ def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
         node=report.node,
         why=why,
         evidence=_state(report),
-        certain=not inside,
+        basis=unaudited(not inside),
     )
 
 

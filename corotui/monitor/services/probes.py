@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.model import ClientProbe, ProbeHealth, ServiceChecks
 from corotui.cluster.phrasing import format_list
@@ -132,7 +133,7 @@ def probe_findings(attempts: Mapping[str, ClientAttempt]) -> Iterator[Finding]:
             why="Pacemaker has not noticed a failure, so it does not recover the service.",
             evidence=(Evidence(f"{attempt.probe} has failed twice", source="cluster.toml"),),
             remedies=(Remedy(f"find out who can use {service}", privileged=False, manual=_ADVICE),),
-            certain=False,  # the fault may be on this machine
+            basis=unaudited(False),  # the fault may be on this machine
             about=(Subject(Part.SERVICE, service),),
         )
         if attempt.doubt:

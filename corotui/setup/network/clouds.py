@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -125,6 +126,7 @@ def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                     "corotui cannot read these rules; test them with `corotui network --prove`.",
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -151,4 +153,5 @@ def _mtu(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                 remedies=(
                     Remedy("lower the MTU", manual=f"Set MTU {mtu} on the interface and in its configuration file."),
                 ),
+                basis=UNAUDITED,
             )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.gaps import Topic, cause_of
@@ -42,6 +43,7 @@ def unread_address_findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]
                 f"The links of {node} cannot be checked, because {cause} there.",
                 node=node,
                 remedies=(Remedy(f"repair ip on {node}", node, manual="Run `ip address` there to see the reason."),),
+                basis=UNAUDITED,
             )
 
 
@@ -96,6 +98,7 @@ def _links(
                     manual="Alternatively, choose addresses that can reach each other.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     is_chosen = not cluster_ips or any(ip in proposal.network for proposal in usable[:1] for ip in cluster_ips)
     if usable and usable[0].kind is LinkKind.ROUTED and is_chosen:
@@ -105,6 +108,7 @@ def _links(
             f"The addresses in {usable[0].network} are in different subnets, so their traffic passes through a router.",
             evidence=tuple(Evidence(note) for note in usable[0].notes),
             why=f"This works if the routers and firewalls between the nodes allow UDP {BASE_PORT} in both directions.",
+            basis=UNAUDITED,
         )
 
 
@@ -137,6 +141,7 @@ def _duplicate_addresses(
                     )
                     for holder in holders
                 ),
+                basis=UNAUDITED,
             )
 
 
@@ -162,6 +167,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
                     manual=f"Set MTU {min(proposal.mtus)} on each interface and in its configuration file.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     prefixes = [(f"/{end.prefix}", end.node) for end in proposal.endpoints]
     if proposal.kind is LinkKind.SUBNET and len({prefix for prefix, _ in prefixes}) > 1:
@@ -180,6 +186,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
                     "use the same netmask on all nodes", manual="Also change it in each interface's configuration file."
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -196,4 +203,5 @@ def _down(proposal: LinkProposal) -> Iterator[Finding]:
             place=end.interface,
             evidence=(Evidence(f"{end.interface} {end.fault}", end.node, "ip link"),),
             remedies=(interface_remedy(end),),
+            basis=UNAUDITED,
         )

@@ -7,6 +7,7 @@ from functools import cached_property
 from itertools import combinations
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Evidence, Finding, Remedy, Severity
 from corotui.cluster.lookalikes import lookalike_messages
@@ -239,6 +240,7 @@ def _on_one_node(resolution: Resolution) -> Iterator[Finding]:
                 why=_PROBLEMS[code],
                 evidence=tuple(evidence for name in faulty[:8] for evidence in resolution.evidence(name, (node,))),
                 remedies=(resolution.remedy(node, faulty),),
+                basis=UNAUDITED,
             )
 
 
@@ -258,6 +260,7 @@ def _on_several_nodes(resolution: Resolution) -> Iterator[Finding]:
                 why="If corosync.conf uses this name, only some pairs of nodes can connect.",
                 evidence=resolution.evidence(name, known),
                 remedies=(MANUAL_REMEDY,),
+                basis=UNAUDITED,
             )
 
 
@@ -283,6 +286,7 @@ def _shared_addresses(resolution: Resolution) -> Iterator[Finding]:
             why="corosync cannot distinguish two nodes, or two links of one node, that share an address.",
             evidence=tuple(evidence for name in same_names for evidence in resolution.evidence(name, (node,))),
             remedies=(MANUAL_REMEDY,),
+            basis=UNAUDITED,
         )
 
 
@@ -330,6 +334,7 @@ def _mixed(resolution: Resolution, code: str, what: str, names: Sequence[str], n
                 manual="Set `ip_version: ipv4`, or give every name both an IPv4 and an IPv6 address on all nodes.",
             ),
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -341,7 +346,7 @@ def _similar_names(resolution: Resolution) -> Iterator[Finding]:
         *lookalike_messages(hosts, "Node names"),
         *lookalike_messages(dict.fromkeys(interfaces), "Network interface names"),
     ):
-        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=SIMILAR_NAMES_EXPLANATION)
+        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=SIMILAR_NAMES_EXPLANATION, basis=UNAUDITED)
 
 
 def findings(

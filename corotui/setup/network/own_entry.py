@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.stack.facts.model import NodeFacts
 
@@ -25,6 +26,7 @@ def own_entry_findings(facts: Mapping[str, NodeFacts], listed: Collection[str]) 
                 node=node,
                 why="The node would use the wrong address and node ID, and could not join.",
                 remedies=(Remedy(f"rename {other}", manual=manual),),
+                basis=UNAUDITED,
             )
 
 

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_age, format_latency, format_list
@@ -306,11 +307,12 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             node=nodes[0] if len(nodes) == 1 else None,
             place=", ".join(f"link {link}" for link in sorted({end.link for end in ends})),
             remedies=(Remedy("repeat the probe", manual="A complete probe requires python3 or perl on every node."),),
+            basis=UNAUDITED,
         )
     for path in observations.paths:
         if not path.transport.is_udp:
             what = f"Link {path.link} uses {path.transport.name}, but the probe can test only UDP."
-            yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}")
+            yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}", basis=UNAUDITED)
     other = [path for path in observations.paths if path.probed_port != path.port]
     if other:
         listed = format_list([f"{path.probed_port} instead of {path.port}" for path in other])
@@ -321,6 +323,7 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             why="The probe cannot detect firewall rules that affect only the cluster ports. If corosync is using "
             "the ports, its link status reveals such rules. If another program is, corosync cannot use the link "
             "on that node.",
+            basis=UNAUDITED,
         )
 
 
@@ -349,6 +352,7 @@ def qnetd_findings(observations: Observations) -> Iterator[Finding]:
                     else f"Other nodes can reach {server.host}. Check the firewall and routes on the affected nodes.",
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -392,7 +396,7 @@ def cause_findings(
             why=" ".join(filter(None, (_owner(cause), impact, alternative))),
             evidence=tuple(_evidence(cause, affected)),
             remedies=tuple(remedies_for(cause, [pairs.path for pairs in affected], facts)),
-            certain=cause.is_certain,
+            basis=unaudited(cause.is_certain),
             about=subjects_on([cause.node or ""], Part.PATH if cause.owner is Owner.FIREWALL else Part.OTHER),
         )
 
@@ -539,7 +543,7 @@ def report_probe(
     ]
     if not causes:
         found += [
-            Finding(Severity.OK, "udp-passes", f"{_summary(path)}.", place=f"link {path.path.link}")
+            Finding(Severity.OK, "udp-passes", f"{_summary(path)}.", place=f"link {path.path.link}", basis=UNAUDITED)
             for path in pairs_by_path(observations)
             if path.pairs and path.is_verified
         ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import ServiceManager, command, restore_labels
 from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
@@ -68,10 +69,17 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
             why = ""
             if not commands:
                 why = f"corotui does not know of a corosync package for {facts.os.name or 'this distribution'}."
-            return Finding(Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,))
+            return Finding(
+                Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,), basis=UNAUDITED
+            )
         case InstallMethod.SOURCE:
             return Finding(
-                Severity.INFO, COROSYNC_MISSING, what, node=node, why="It will be built from source and installed."
+                Severity.INFO,
+                COROSYNC_MISSING,
+                what,
+                node=node,
+                why="It will be built from source and installed.",
+                basis=UNAUDITED,
             )
         case InstallMethod.PRESENT:
             manual = 'Install corosync manually, or set method = "package" or "source" under [install] in cluster.toml.'
@@ -82,6 +90,7 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
                 node=node,
                 why='cluster.toml expects corosync to be installed already (method = "present").',
                 remedies=(Remedy(f"install corosync on {node}", node, manual=manual),),
+                basis=UNAUDITED,
             )
 
 
@@ -106,6 +115,7 @@ def _without_pacemaker(node: str, facts: NodeFacts) -> Finding:
                 else "Install Pacemaker manually, or remove `pacemaker` from [install] in cluster.toml.",
             ),
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -130,6 +140,7 @@ def _broken(node: str, facts: NodeFacts) -> Finding:
         why=f"The library {library[1]} was not found." if library else "",
         evidence=(Evidence(output, node, "corosync -v"),) if output else (),
         remedies=remedies,
+        basis=UNAUDITED,
     )
 
 
@@ -143,6 +154,7 @@ def _masked(node: str, facts: NodeFacts) -> Iterator[Finding]:
             node=node,
             why="An interrupted installation may have left it masked.",
             remedies=(Remedy(f"unmask corosync on {node}", node, unmask),),
+            basis=UNAUDITED,
         )
 
 
@@ -154,6 +166,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "corosync-too-old",
             f"corosync {corosync.version} on {node} is too old. corotui requires 1.4 or later.",
             node=node,
+            basis=UNAUDITED,
         )
     if corosync.service.load == "not-found" and facts.service_manager:
         yield Finding(
@@ -162,6 +175,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             f"corosync is installed on {node} but has no service, so it will not start at boot.",
             node=node,
             why=f"{facts.service_manager} has no corosync service. corosync may have been built without one.",
+            basis=UNAUDITED,
         )
     if corosync.crypto == ():  # `corosync -v` prints an empty list of crypto models
         commands = install_packages(facts, ("libknet1-crypto-nss-plugin",)) if facts.os.family != "debian" else ()
@@ -178,6 +192,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     manual="" if commands else "Install or build libknet with NSS or OpenSSL.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     if corosync.running and has_sample_conf(facts):
         yield Finding(
@@ -186,6 +201,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             f"{node} is running the package's default configuration (one node, 127.0.0.1). The rollout will "
             "replace it.",
             node=node,
+            basis=UNAUDITED,
         )
     elif corosync.running:
         name = _conf_value(corosync.conf, "cluster_name")
@@ -200,6 +216,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "corosync-running",
             f"corosync {corosync.version} is already running on {node} ({cluster}).",
             node=node,
+            basis=UNAUDITED,
         )
     if corosync.running > 1:
         yield Finding(
@@ -207,6 +224,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "corosync-runs-twice",
             f"{corosync.running} corosync processes are running on {node}. At least one was started manually.",
             node=node,
+            basis=UNAUDITED,
         )
     yield from _log_directory(node, facts)
 
@@ -236,6 +254,7 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     verify=command("test", "-d", directory),
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -261,10 +280,14 @@ def _versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             "corosync-series-differ",
             f"The nodes have different major versions of corosync and cannot form a cluster ({listed}).",
             why="corosync 1, 2 and 3 use incompatible network protocols.",
+            basis=UNAUDITED,
         )
     else:
         yield Finding(
-            Severity.WARNING, "corosync-versions-differ", f"The nodes have different versions of corosync ({listed})."
+            Severity.WARNING,
+            "corosync-versions-differ",
+            f"The nodes have different versions of corosync ({listed}).",
+            basis=UNAUDITED,
         )
 
 

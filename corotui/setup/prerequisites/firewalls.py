@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import unaudited
 from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import HOST_FIREWALL, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -97,7 +98,7 @@ def findings(
                 else f"The cluster uses {_udp(ports)}. A node that receives no packets cannot join and logs no error.",
                 evidence=(Evidence(blocked.rule, node, blocked.location),),
                 remedies=(blocked.remedy,) if blocked.remedy else (),
-                certain=blocked.certain,
+                basis=unaudited(blocked.certain),
                 is_dormant=blocked.replies_pass and knet,
             )
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address
 from statistics import median_low
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import NOT_ROOT, Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import beyond_limits, hung_tools
@@ -61,6 +62,7 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     manual="Log in as root, or turn on sudo with `corotui set-login --sudo`.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     if not facts.service_manager and facts.has_read(Topic.SERVICE):
         yield Finding(
@@ -68,6 +70,7 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "service-manager-unknown",
             f"{node} has neither systemd nor SysV init, so corosync will not start at boot.",
             node=node,
+            basis=UNAUDITED,
         )
 
 
@@ -80,6 +83,7 @@ def _services(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "resources.",
             node=node,
             why="A rollout that restarts corosync either keeps the resources running or prompts first.",
+            basis=UNAUDITED,
         )
     yield from _managers(node, facts)
     if facts.selinux == "enforcing":
@@ -89,6 +93,7 @@ def _services(node: str, facts: NodeFacts) -> Iterator[Finding]:
             f"SELinux is enforcing on {node}. The default policy works, but files in non-standard locations "
             "need an SELinux label.",
             node=node,
+            basis=UNAUDITED,
         )
 
 
@@ -119,7 +124,9 @@ def _managers(node: str, facts: NodeFacts) -> Iterator[Finding]:
     for manager in facts.managers:
         if manager in _MANAGERS:
             what, why = _MANAGERS[manager]
-            yield Finding(Severity.INFO, f"managed-by-{manager}", what.format(node=node), node=node, why=why)
+            yield Finding(
+                Severity.INFO, f"managed-by-{manager}", what.format(node=node), node=node, why=why, basis=UNAUDITED
+            )
 
 
 def _ports(node: str, facts: NodeFacts, ports: Collection[int]) -> Iterator[Finding]:
@@ -145,6 +152,7 @@ def _ports(node: str, facts: NodeFacts, ports: Collection[int]) -> Iterator[Find
             remedies=(
                 Remedy(f"free UDP {use.port} on {node}", node, manual=f"Stop {holder}, or choose another port."),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -169,6 +177,7 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
             node=node,
             place=disk.path,
             remedies=(Remedy(f"make {disk.path} writable on {node}", node, manual="Check dmesg and /etc/fstab."),),
+            basis=UNAUDITED,
         )
         return
     minimum, recommended = limits
@@ -184,6 +193,7 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
             node=node,
             place=disk.path,
             remedies=(Remedy(f"free up space in {disk.path} on {node}", node, manual=advice),),
+            basis=UNAUDITED,
         )
 
 
@@ -214,6 +224,7 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                     manual="Install chrony, unless the hypervisor or container host sets the clock.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     if len(clocks) > 1 and abs(common) > MAX_CLOCK_OFFSET_MS + 2 * slack:
         yield Finding(
@@ -222,6 +233,7 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             f"The local clock is {abs(common) / 1000:.1f} s {'behind' if common > 0 else 'ahead of'} the nodes' "
             "clocks.",
             why="Timestamps in reports come from the local clock.",
+            basis=UNAUDITED,
         )
 
 
@@ -246,4 +258,5 @@ def _clock(node: str, off: float, uncertainty: float) -> Finding:
                 "`chronyc makestep` makes the clock jump, which can disrupt a database.",
             ),
         ),
+        basis=UNAUDITED,
     )

@@ -6,6 +6,7 @@ import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import RUNNING_CLUSTER, Finding, Remedy, Severity
 from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
 from corotui.conf.document import cluster_name, conf_nodes, parse
@@ -72,7 +73,14 @@ def _finding(node: str, conf: bytes, *, is_running: bool) -> Finding:
         cluster += f" ({format_list(members, most=MAX_NAMES)})"
     if not is_running:
         what = f"{node} has the corosync.conf of {cluster}, but corosync is stopped there."
-        return Finding(Severity.WARNING, "other-cluster-conf", what, node=node, why="A rollout will replace that file.")
+        return Finding(
+            Severity.WARNING,
+            "other-cluster-conf",
+            what,
+            node=node,
+            why="A rollout will replace that file.",
+            basis=UNAUDITED,
+        )
     manual = (
         f"Remove {node} from the list of nodes, or first remove it from that cluster. To manage that cluster instead, "
         "import it with `corotui adopt DIR HOST`."
@@ -84,4 +92,5 @@ def _finding(node: str, conf: bytes, *, is_running: bool) -> Finding:
         node=node,
         why="A rollout would take the node out of that cluster, which could lose quorum or fence the node.",
         remedies=(Remedy(f"leave {node} out", manual=manual),),
+        basis=UNAUDITED,
     )

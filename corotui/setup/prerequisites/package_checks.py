@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt, format_list
@@ -168,7 +169,13 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
     if check.can_install is None:
         what = f"Could not check whether {node} can install {check.subject}."
         return Finding(
-            Severity.WARNING, PACKAGE_UNAVAILABLE, what, node=node, why=check.reason, evidence=evidence, certain=False
+            Severity.WARNING,
+            PACKAGE_UNAVAILABLE,
+            what,
+            node=node,
+            why=check.reason,
+            evidence=evidence,
+            basis=unaudited(False),
         )
     if check.is_download_error:
         update, file = _TOOLS[facts.os.package_tool]
@@ -179,7 +186,14 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
         advice = f"Do what the error asks for. If it says that a package is missing: {advice_for(facts.os, check.use)}"
     remedy = Remedy(f"correct this error of {facts.os.package_tool} on {node}", node, manual=advice)
     return Finding(
-        Severity.ERROR, PACKAGE_UNAVAILABLE, what, node=node, why=check.reason, evidence=evidence, remedies=(remedy,)
+        Severity.ERROR,
+        PACKAGE_UNAVAILABLE,
+        what,
+        node=node,
+        why=check.reason,
+        evidence=evidence,
+        remedies=(remedy,),
+        basis=UNAUDITED,
     )
 
 
@@ -191,10 +205,10 @@ def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                 yield unavailable(node_facts, check)
             if check.lock:
                 what = f"Another program is changing packages on {node}. The installation will wait for it."
-                yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock)
+                yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock, basis=UNAUDITED)
             for repository in check.disabled_repositories:
                 what = f"The repository {repository} is disabled on {node}. The installation will enable it."
-                yield Finding(Severity.INFO, "repository-disabled", what, node=node)
+                yield Finding(Severity.INFO, "repository-disabled", what, node=node, basis=UNAUDITED)
 
 
 def describe_enabling(facts: Sequence[NodeFacts]) -> Iterator[str]:

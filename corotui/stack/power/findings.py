@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.stack.power.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason
@@ -162,7 +163,9 @@ def power_findings(matrix: PowerMatrix) -> tuple[Finding, ...]:
 
 def not_queried(reason: str) -> Finding:
     """Return the finding for a cluster whose fence devices could not be queried at all."""
-    return Finding(Severity.WARNING, "fence-not-queried", "The fence devices were not queried.", why=reason)
+    return Finding(
+        Severity.WARNING, "fence-not-queried", "The fence devices were not queried.", why=reason, basis=UNAUDITED
+    )
 
 
 def _finding(problem: PowerProblem) -> Finding:
@@ -186,6 +189,7 @@ def _finding(problem: PowerProblem) -> Finding:
         why=why,
         evidence=tuple(_evidence(problem.cells))[:_MOST_EVIDENCE],
         remedies=remedies,
+        basis=UNAUDITED,
     )
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cli.outcome import exit_code
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.cluster.finding import Finding, Severity
 from corotui.directory.directory import Directory
@@ -235,8 +236,8 @@ async def test_start_without_effect_fails_its_step_and_is_reported_once(formed: 
     node = formed["node1"]
     stub = (node.root / "bin/systemctl").read_text()
     node.install("systemctl", f'[ "$1" != restart ] || set -- stop corosync\n{stub}')
-    stopped = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on node1.", node="node1")
-    cause = Finding(Severity.ERROR, "disk-full", "/var is full on node1.", node="node1")
+    stopped = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on node1.", node="node1", basis=SEEN)
+    cause = Finding(Severity.ERROR, "disk-full", "/var is full on node1.", node="node1", basis=SEEN)
 
     async def diagnose(_: Shells) -> tuple[Finding, ...]:
         return stopped, cause

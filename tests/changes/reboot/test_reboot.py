@@ -14,6 +14,7 @@ from corotui.changes.reboot.model import RebootRequest
 from corotui.changes.reboot.record import NodeProgress, RebootRecord, StepTime, read_reboot
 from corotui.changes.reboot.report import reboot_report
 from corotui.changes.reboot.result import RebootEnd, describe_causes, describe_end
+from corotui.cluster.basis import SEEN
 from corotui.cluster.events import ignore_event
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.model import ClientProbe
@@ -132,7 +133,7 @@ def test_doctor_offers_recover_instead_of_bringing_back_a_half_patched_node(tmp_
         start = Remedy("start", node, starts_corosync=True)
         unstandby = Remedy("end", "node2", pacemaker_change=PacemakerChange.END_STANDBY, pacemaker_subject=node)
         finding, _ = with_unfinished_findings(
-            [Finding(Severity.ERROR, "x", "x", remedies=(start, unstandby))], [change]
+            [Finding(Severity.ERROR, "x", "x", remedies=(start, unstandby), basis=SEEN)], [change]
         )
         assert finding.remedies == (change.finding.remedies if is_replaced else (start, unstandby))
 

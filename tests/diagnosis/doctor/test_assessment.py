@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import corotui
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity, with_effects_folded
 from corotui.cluster.finding_codes import code_rows
 from corotui.cluster.subject import Part, Role, Subject
@@ -25,7 +26,7 @@ from tests.support.recorded_evidence import CLUSTER, conf_of, cut_off, findings,
 
 
 def error(code: str, node: str | None = None, **fields: object) -> Finding:
-    return Finding(Severity.ERROR, code, f"{code} on {node}", node, **fields)
+    return Finding(Severity.ERROR, code, f"{code} on {node}", node, **fields, basis=SEEN)
 
 
 def warning(code: str, node: str | None = None, **fields: object) -> Finding:
@@ -212,8 +213,8 @@ def test_past_loss_of_a_node_does_not_hide_that_its_link_is_down_now() -> None:
 
 @pytest.mark.parametrize(("place", "count"), [("db", 1), ("web", 2)])
 def test_hold_explains_only_the_lost_redundancy_of_its_own_resource(place: str, count: int) -> None:
-    hold = Finding(Severity.WARNING, "repair-hold", "", "node2", breaks=(Subject(Part.REDUNDANCY, "db"),))
-    exposed = Finding(Severity.WARNING, "resource-no-failover", "", place=place)
+    hold = Finding(Severity.WARNING, "repair-hold", "", "node2", breaks=(Subject(Part.REDUNDANCY, "db"),), basis=SEEN)
+    exposed = Finding(Severity.WARNING, "resource-no-failover", "", place=place, basis=SEEN)
     assert len(assess_findings([hold, exposed])) == count
 
 

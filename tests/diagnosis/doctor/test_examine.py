@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import (
     OUTPUT_UNUSABLE,
     CopyAuthkey,
@@ -371,7 +372,7 @@ async def test_daemons_that_all_hang_are_only_suspected_and_a_network_fault_expl
             node.ring[name] = (124 if name == "cmap" else 125, "")
     hung = await only_error(nodes)
     assert (hung.code, hung.certain) == ("daemon-hung", False)
-    assert explains(Finding(Severity.ERROR, "route-missing", "", "node1"), hung)
+    assert explains(Finding(Severity.ERROR, "route-missing", "", "node1", basis=SEEN), hung)
 
 
 async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import COMPARED, Finding, PacemakerChange, Remedy, Severity
 from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
 from corotui.diagnosis.doctor.assess.explanations import with_changes
@@ -166,7 +167,7 @@ async def test_only_the_file_that_a_running_daemon_complains_about_is_related(pa
 
 
 START = Remedy("start corosync on a", "a", starts_corosync=True)
-STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on a.", "a", remedies=(START,))
+STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on a.", "a", remedies=(START,), basis=SEEN)
 
 
 def test_failed_fix_is_withdrawn_until_something_changes(tmp_path: Path) -> None:

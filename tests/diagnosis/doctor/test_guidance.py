@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
@@ -12,7 +13,7 @@ from tests.support import console_states
 
 
 def problem(code: str, node: str | None) -> Finding:
-    return Finding(Severity.ERROR, code, code, node, remedies=(Remedy(f"fix {code}"),), role=Role.PROBLEM)
+    return Finding(Severity.ERROR, code, code, node, remedies=(Remedy(f"fix {code}"),), role=Role.PROBLEM, basis=SEEN)
 
 
 MISSING = problem("member-missing", "node3")

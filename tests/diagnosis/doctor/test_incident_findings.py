@@ -13,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from corotui.cli.main import main
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.assess.incidents import RECENT, missing_logs, with_incidents
@@ -27,8 +28,8 @@ from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 from tests.support.recorded_evidence import CLUSTER
 
-STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on b.", node="b")
-NOTE = Finding(Severity.INFO, "note", "A note.")
+STOPPED = Finding(Severity.ERROR, "daemon-stopped", "corosync is stopped on b.", node="b", basis=SEEN)
+NOTE = Finding(Severity.INFO, "note", "A note.", basis=SEEN)
 
 
 def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() -> None:
@@ -41,7 +42,7 @@ def test_recent_fencing_is_a_warning_after_the_errors_and_explains_the_stop() ->
 
 def test_lost_node_is_reported_once_unless_it_is_lost_repeatedly() -> None:
     incident = only_incident(LOST_FIRST)
-    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node=incident.nodes[0])
+    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node=incident.nodes[0], basis=SEEN)
     assert [finding.code for finding in with_incidents([lost], [incident], START + 200)] == ["incident"]
     repeated = replace(lost, severity=Severity.WARNING)
     assert with_incidents([repeated], [incident], START + 200)[1:] == (repeated,)
@@ -112,7 +113,7 @@ def test_archive_lists_only_its_unplanned_incidents(text, expected) -> None:
 @pytest.mark.parametrize("code", ["lost-lately", "restarts"])
 def test_departures_are_not_blamed_on_a_script_or_the_network_if_the_node_was_fenced_each_time(code: str) -> None:
     incidents = analyse(log_set(FAILED_RESOURCE, shifted(FAILED_RESOURCE, 300))).incidents
-    departures = Finding(Severity.WARNING, code, "b has left twice.", node="b")
+    departures = Finding(Severity.WARNING, code, "b has left twice.", node="b", basis=SEEN)
     assert [finding.code for finding in with_incidents([departures], incidents, START + 500)] == ["incident"]
     assert code in [finding.code for finding in with_incidents([departures], incidents, START + 5000)]
     assert code in [finding.code for finding in with_incidents([replace(departures, node="c")], incidents, START + 500)]
@@ -121,7 +122,9 @@ def test_departures_are_not_blamed_on_a_script_or_the_network_if_the_node_was_fe
 def test_loss_of_a_node_is_not_explained_by_the_crash_of_another() -> None:
     crash = only_incident(LOST_FIRST)
     with_survivor = replace(crash, nodes=("a",), trigger=replace(crash.trigger, node="b"))
-    lost = Finding(Severity.INFO, "lost-lately", "The node dropped out.", node="a", why="It was unresponsive.")
+    lost = Finding(
+        Severity.INFO, "lost-lately", "The node dropped out.", node="a", why="It was unresponsive.", basis=SEEN
+    )
     assert lost in with_incidents([lost], [with_survivor, replace(crash, nodes=("c",))], START + 200)
 
 
@@ -132,27 +135,29 @@ def test_fencing_is_no_effect_of_a_later_fault(has_rejoined: bool) -> None:
     timeline = [entry for entry in incident.timeline if not entry.event.joined]
     if has_rejoined:
         timeline.append(replace(last, at=incident.result_at + 60, event=replace(last.event, joined=(2,))))
-    off = Finding(Severity.ERROR, "node-unreachable", "It is off.", node=incident.nodes[0])
+    off = Finding(Severity.ERROR, "node-unreachable", "It is off.", node=incident.nodes[0], basis=SEEN)
     _, fenced = assess_findings(with_incidents([off], [replace(incident, timeline=tuple(timeline))], START + 900))
     assert (fenced.cause is None) == has_rejoined
 
 
 @pytest.mark.parametrize(("code", "is_effect"), [("address-gone", False), ("link-flaps", True)])
 def test_loss_that_is_over_is_an_effect_only_of_a_fault_that_comes_and_goes(code: str, is_effect: bool) -> None:
-    warning = Finding(Severity.WARNING, code, "One link has a fault.", node="b", links=(0,))
+    warning = Finding(Severity.WARNING, code, "One link has a fault.", node="b", links=(0,), basis=SEEN)
     findings = assess_findings(with_incidents([warning], diagnosed_incidents(CUT_OFF + REJOINED), START + 200))
     assert [finding.cause is not None for finding in findings if finding.code == "incident"] == [is_effect]
 
 
 def test_loss_keeps_the_cause_that_was_diagnosed_at_the_time() -> None:
-    flaps = Finding(Severity.WARNING, "link-flaps", "One link keeps failing.", node="b")
+    flaps = Finding(Severity.WARNING, "link-flaps", "One link keeps failing.", node="b", basis=SEEN)
     findings = assess_findings(with_incidents([flaps], diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL), START + 200))
     assert [finding.cause for finding in findings] == [None, None]
 
 
 @pytest.mark.parametrize(("second", "codes"), [(104, ["incident"]), (-200, ["incident", "lost-lately"])])
 def test_lost_node_is_explained_only_by_the_incident_of_that_time(second: int, codes: list[str]) -> None:
-    lost = Finding(Severity.INFO, "lost-lately", "It dropped out.", "b", why="Unresponsive.", at=START + second)
+    lost = Finding(
+        Severity.INFO, "lost-lately", "It dropped out.", "b", why="Unresponsive.", at=START + second, basis=SEEN
+    )
     findings = with_incidents([lost], diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL), START + 200)
     assert [finding.code for finding in findings] == codes
     assert findings[1:] in ((), (lost,))

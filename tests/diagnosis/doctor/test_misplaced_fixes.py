@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.redaction import REDACTED
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
@@ -30,7 +31,9 @@ async def test_log_directory_is_not_taken_from_a_redacted_message(is_listed: boo
 
 def test_fix_with_a_redacted_word_is_not_automatic() -> None:
     remedy = Remedy("create it", "node3", (f"mkdir '/var/{REDACTED}'",), starts_corosync=True)
-    (finding,) = assess_findings([Finding(Severity.ERROR, "state-directory", "Missing.", remedies=(remedy,))])
+    (finding,) = assess_findings(
+        [Finding(Severity.ERROR, "state-directory", "Missing.", remedies=(remedy,), basis=SEEN)]
+    )
     assert not finding.remedies[0].is_automatic
 
 

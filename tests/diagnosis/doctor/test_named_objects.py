@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CHANGED, COMPARED, Evidence, Finding, Severity, in_brief
 from corotui.diagnosis.doctor.assess.named_objects import with_named_objects
 from corotui.diagnosis.doctor.collect.context import build_context
@@ -21,7 +22,7 @@ from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import CLUSTER, findings, recorded_nodes
 
-FAILED = Finding(Severity.ERROR, "resource-failed", "shop is stopped.", place="shop")
+FAILED = Finding(Severity.ERROR, "resource-failed", "shop is stopped.", place="shop", basis=SEEN)
 SUBJECT = FindingSubject(("node1",), ("shop",), config=ResourceConfig(agent="systemd:shop"))
 SOCKET = 'LISTEN 0 5 {}:8080 0.0.0.0:* users:(("python3",pid=7,fd=3))\n/proc/7/cgroup:.slice/shop.service'
 RULES = "table {} t {{\nchain i {{\ntype filter hook input priority filter; policy accept;\n{}\n}}\n}}\n# rc 0"

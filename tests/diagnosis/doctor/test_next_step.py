@@ -16,6 +16,7 @@ from corotui.changes.fix.impact import changes_settings, scenario_of
 from corotui.changes.fix.result import still_present
 from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.output import Output
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity, referring_to_doctor
 from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.cluster.model import ServiceChecks
@@ -229,7 +230,7 @@ def test_release_of_a_hold_is_simulated_with_its_cleanup() -> None:
 
 def test_hold_has_worked_if_the_finding_now_offers_the_repair() -> None:
     hold = Remedy("hold", pacemaker_change=PacemakerChange.HOLD)
-    before = Finding(Severity.ERROR, "data-diverged", "x", node="node2", remedies=(hold,))
+    before = Finding(Severity.ERROR, "data-diverged", "x", node="node2", remedies=(hold,), basis=SEEN)
     assert still_present([before], [replace(before, remedies=(Remedy("copy"),))]) == []
     assert still_present([before], [before]) == [before]
 
@@ -421,14 +422,16 @@ def test_every_change_of_pacemaker_is_a_start_or_is_simulated(change: PacemakerC
 
 
 def test_fix_for_one_node_succeeds_while_the_same_finding_waits_on_another() -> None:
-    ready = Finding(Severity.WARNING, "repair-hold", "db is kept off node2.", node="node2", remedies=(Remedy("end"),))
+    ready = Finding(
+        Severity.WARNING, "repair-hold", "db is kept off node2.", node="node2", remedies=(Remedy("end"),), basis=SEEN
+    )
     waiting = replace(ready, what="db is kept off node3.", node="node3", remedies=())
     fixed = [finding for finding in group_by_cause([waiting, ready]) if finding.remedies]
     assert still_present(fixed, [waiting]) == []
 
 
 def test_repair_of_one_standby_succeeds_while_another_is_unfit() -> None:
-    first = Finding(Severity.WARNING, "resource-standby-unfit", "x", node="node1", place="db")
+    first = Finding(Severity.WARNING, "resource-standby-unfit", "x", node="node1", place="db", basis=SEEN)
     assert still_present([first], [first, replace(first, node="node3")]) == [first]
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.diagnosis.doctor.assess.network_probe import with_probe
@@ -523,11 +524,11 @@ async def test_recent_log_message_about_a_late_token_triggers_a_second_sample(
     assert (nodes["node1"].scripts.count("ring") > 1) is is_recent
 
 
-LOST = Finding(Severity.WARNING, "large-packets-lost", "Large packets to node3 are lost.", node="node3")
+LOST = Finding(Severity.WARNING, "large-packets-lost", "Large packets to node3 are lost.", node="node3", basis=SEEN)
 
 
 def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> Finding:
-    return Finding(Severity.WARNING, code, f"{code}.", node=node, certain=certain)
+    return Finding(Severity.WARNING, code, f"{code}.", node=node, basis=SEEN if certain else inferred("Try it."))
 
 
 @pytest.mark.parametrize(
@@ -551,7 +552,7 @@ def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> 
 def test_network_probe_findings_are_included_depending_on_their_age_and_other_findings(
     existing: list[Finding], age: float, codes: list[str], *, certain: bool
 ) -> None:
-    found = with_probe(existing, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.")], age)
+    found = with_probe(existing, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.", basis=SEEN)], age)
     assert [result.code for result in found] == codes
     assert all(result.certain for result in found[-1:]) is certain
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.console.render.header import render_header
@@ -22,7 +23,7 @@ from tests.support.states import NAMES, NOW
 AT = NOW - 600
 EVENT = RingEvent(AT, EventKind.DIAGNOSED, Severity.ERROR, "node3", EventFields(code="host-firewall", title="A rule"))
 OBSERVED = (Period(AT - 60, NOW),)
-LOST = Finding(Severity.ERROR, "member-missing", "node3 is missing.", "node3")
+LOST = Finding(Severity.ERROR, "member-missing", "node3 is missing.", "node3", basis=SEEN)
 
 
 def ring_with(*intervals, findings=(LOST,), observed=OBSERVED):
@@ -56,7 +57,7 @@ def test_cause_is_dropped_unless_the_logs_show_that_the_fault_has_lasted(ring):
 
 def test_header_names_the_cause_of_a_current_diagnosis_only():
     state = replace(console_states.ring(healthy=False), ring=ring_with())
-    cause = Finding(Severity.ERROR, "host-firewall", "A rule drops packets.", "node3", role=Role.PROBLEM)
+    cause = Finding(Severity.ERROR, "host-firewall", "A rule drops packets.", "node3", role=Role.PROBLEM, basis=SEEN)
     for symptoms, is_named in ((symptoms_of(state.ring), True), (frozenset(), False)):
         header = render_header(replace(state, diagnosis=Diagnosis(NOW, symptoms, (cause,))), RenderContext(80, NOW))
         assert ("host firewall" in header.plain) is is_named

@@ -9,6 +9,7 @@ import pytest
 
 from corotui.changes.fix.impact import scenario_of
 from corotui.changes.fix.result import new_symptoms, still_present
+from corotui.cluster.basis import SEEN
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.stack.pacemaker.cib import Cib
@@ -179,7 +180,7 @@ async def test_failed_service_is_an_error_although_the_cib_cannot_be_read() -> N
     assert [finding.severity for finding in found] == [Severity.ERROR]
 
 
-STOPPED = Finding(Severity.ERROR, "resource-stopped", "", place="db")
+STOPPED = Finding(Severity.ERROR, "resource-stopped", "", place="db", basis=SEEN)
 
 
 @pytest.mark.parametrize(
@@ -188,8 +189,8 @@ STOPPED = Finding(Severity.ERROR, "resource-stopped", "", place="db")
         (STOPPED, True, False),
         (replace(STOPPED, code="resource-failed"), False, True),
         (replace(STOPPED, place="web"), False, True),
-        (Finding(Severity.WARNING, "link-down", "", "node2"), False, True),
-        (Finding(Severity.INFO, "lost-lately", "", "node2"), False, False),
+        (Finding(Severity.WARNING, "link-down", "", "node2", basis=SEEN), False, True),
+        (Finding(Severity.INFO, "lost-lately", "", "node2", basis=SEEN), False, False),
     ],
 )
 def test_fix_fails_if_its_finding_remains_or_is_replaced(after: Finding, remains: bool, is_new: bool) -> None:

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, Severity
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
@@ -327,7 +328,7 @@ async def test_forming_cluster_with_a_persistent_warning_is_sampled_a_limited_nu
 
 
 def finding(code: str, severity: Severity = Severity.ERROR) -> Finding:
-    return Finding(severity, code, f"{code}.")
+    return Finding(severity, code, f"{code}.", basis=SEEN)
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
@@ -115,7 +116,7 @@ def doctor(*texts, findings=()):
 
 
 def test_doctor_does_not_warn_about_completed_tests():
-    lost = Finding(Severity.WARNING, "lost-lately", "b dropped out 3 times.", node="b")
+    lost = Finding(Severity.WARNING, "lost-lately", "b dropped out 3 times.", node="b", basis=SEEN)
     tests = [shifted(TESTED, seconds) for seconds in (0, 200, 400)]
     assert doctor(*tests) == []
     assert doctor(*tests, findings=[lost]) == [("incident", Severity.INFO)]

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import SEEN
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.finding import Finding, Severity
 from corotui.console.render.layout import RenderContext
@@ -252,7 +253,7 @@ def test_weakness_gives_exactly_its_finding(change, code):
 def test_loaded_configuration_decides_whether_quorum_is_forced():
     evidence = replace(cluster(settings={"quorum.provider": "corosync_votequorum"}), configured_votes=5)
     assert "quorum-forced" not in codes(review(evidence))
-    forced = replace(evidence.ring, findings=(Finding(Severity.ERROR, "quorum-forced", "Forced."),))
+    forced = replace(evidence.ring, findings=(Finding(Severity.ERROR, "quorum-forced", "Forced.", basis=SEEN),))
     assert "quorum-forced" in codes(review(replace(evidence, ring=forced)))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
@@ -81,7 +82,7 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
         why=cause_text(incident),
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
-        certain=is_certain,
+        basis=unaudited(is_certain),
     )
 
 
@@ -268,4 +269,4 @@ def missing_logs(report: IncidentReport, at: float | None = None) -> list[Findin
 
 def unread_logs(what: str) -> Finding:
     """Return the finding for logs that could not be read."""
-    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.")
+    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.", basis=UNAUDITED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, UNEXPLAINED, Evidence, Finding, Severity
 from corotui.diagnosis.doctor.assess.details import MAX_EVIDENCE
 from corotui.monitor.links import LINK_DOWN
@@ -40,7 +41,9 @@ def _confirmed(finding: Finding, probed: Sequence[Finding], age: float) -> Findi
         return replace(found, evidence=(*found.evidence, *finding.evidence)[:MAX_EVIDENCE])
     evidence = Evidence(found.what, found.node, f"corotui network --prove, {age:.0f} s ago")
     return replace(
-        finding, evidence=(evidence, *finding.evidence)[:MAX_EVIDENCE], certain=finding.certain or found.certain
+        finding,
+        evidence=(evidence, *finding.evidence)[:MAX_EVIDENCE],
+        basis=unaudited(finding.certain or found.certain),
     )
 
 

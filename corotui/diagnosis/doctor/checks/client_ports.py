@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -114,7 +115,7 @@ def _unused_address(name: str, address: Resource, node: str, listener: TcpListen
         what = f"{name} runs on {node}, but {address.name} runs on {format_list(address.serving, most=4)}."
         remedy = Remedy("keep them together", manual="Add a colocation constraint, or put both in one group.")
     why = f"Clients cannot reach {name} directly at that address."
-    return Finding(Severity.WARNING, "service-not-listening", what, why=why, remedies=(remedy,), certain=False)
+    return Finding(Severity.WARNING, "service-not-listening", what, why=why, remedies=(remedy,), basis=unaudited(False))
 
 
 def _ports(view: PacemakerView, resource: Resource, hosts: Sequence[NodeEvidence]) -> list[int]:
@@ -178,5 +179,6 @@ def _finding(
         why=why,
         evidence=tuple(rules),
         remedies=(Remedy(f"open TCP port {port} on {names}", manual=manual),),
+        basis=UNAUDITED,
     )
     return _as_outage(context, finding, service) if serving else replace(finding, is_dormant=True)

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.commands import ServiceManager, command, quote, restore_labels
 from corotui.cluster.finding import NODE_UNREACHABLE, SETTLING, CopyAuthkey, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_list
@@ -117,6 +118,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         evidence=tuple(evidence),
         remedies=(Remedy(f"restore SSH access to {node.name}", node.name, privileged=False, manual=manual),),
         about=access if is_running else (),
+        basis=UNAUDITED,
     )
 
 
@@ -134,6 +136,7 @@ def not_installed(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
         f"corosync is not installed on {node.name}.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"install corosync on {node.name}", node.name, manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -146,7 +149,7 @@ def service_in_transition(context: DiagnosisContext, node: NodeEvidence) -> Iter
     what = f"corosync on {node.name} is {activity}."
     evidence = (Evidence(_describe_unit(node), node.name, "systemctl show corosync"),)
     about = (Subject(Part.NODE if node.is_waiting else Part.COROSYNC, node.name),)
-    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, certain=False, about=about)
+    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, basis=unaudited(False), about=about)
 
 
 def _waiting_for_unit(node: NodeEvidence) -> Finding:
@@ -164,7 +167,7 @@ def _waiting_for_unit(node: NodeEvidence) -> Finding:
         why="systemd starts corosync only after this unit.",
         evidence=(Evidence(f"the start job of {unit} is still running", node.name, "systemctl list-jobs"),),
         remedies=(Remedy(f"check {unit} on {node.name}", node.name, manual=manual),),
-        certain=is_blocked,
+        basis=unaudited(is_blocked),
         about=(Subject(Part.NODE, node.name),),
     )
 
@@ -195,7 +198,7 @@ def too_slow(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]
             why="The machine is overloaded, or one of its disks is not responding.",
             evidence=tuple(Evidence(text, node.name, "ssh") for text in (node.hung or (node.view.error,))),
             remedies=(Remedy(f"investigate the load on {node.name}", node.name, manual=manual),),
-            certain=False,
+            basis=unaudited(False),
         )
 
 
@@ -215,6 +218,7 @@ def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             ),
             remedies=(remedies.start(context, node, f"restart corosync on {node.name}"),),
             breaks=(Subject(Part.LOAD, node.name),),
+            basis=UNAUDITED,
         )
 
 
@@ -239,13 +243,13 @@ def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        certain=bool(node.processes),
+        basis=unaudited(bool(node.processes)),
         breaks=(Subject(Part.QUERIES, node.name),),
     )
     if _do_all_hang(context):
         # The tools block while a membership forms, so a fault of the network is likelier than one in each daemon.
         breaks = (*finding.breaks, Subject(Part.COROSYNC, node.name))
-        finding = replace(finding, certain=False, about=(Subject(Part.LINK),), breaks=breaks)
+        finding = replace(finding, basis=unaudited(False), about=(Subject(Part.LINK),), breaks=breaks)
     yield finding
 
 
@@ -316,6 +320,7 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
+        basis=UNAUDITED,
     )
 
 
@@ -349,7 +354,7 @@ def service_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         Evidence(_NO_PROCESS, name, "/proc"),
         Evidence(f"the load state of the unit is {load}", name, "systemctl show corosync"),
     )
-    yield Finding(Severity.ERROR, code, what, why=why, evidence=evidence, remedies=(remedy,))
+    yield Finding(Severity.ERROR, code, what, why=why, evidence=evidence, remedies=(remedy,), basis=UNAUDITED)
 
 
 def _reinstall_service(context: DiagnosisContext, node: NodeEvidence) -> Remedy:
@@ -409,7 +414,7 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         why=reason.means if reason else "",
         evidence=tuple(evidence),
         remedies=(remedy,),
-        certain=not exited_recently(node),
+        basis=unaudited(not exited_recently(node)),
     )
 
 
@@ -527,7 +532,7 @@ def start_failed(context: DiagnosisContext, node: NodeEvidence, *, reasons: Coll
         why=why,
         evidence=tuple(evidence),
         remedies=remedy,
-        certain=failure.certain,
+        basis=unaudited(failure.certain),
         breaks=(Subject(Part.RESTARTS, node.name),),
     )
 
@@ -704,6 +709,7 @@ def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             remedies=(remedy,),
             breaks=(Subject(Part.WRITABILITY, node.name),) if state == "read-only" else (),
             is_dormant=node.view.running,
+            basis=UNAUDITED,
         )
 
 
@@ -721,6 +727,7 @@ def not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why="The service is enabled on most other nodes. After a reboot, this node will not rejoin the cluster.",
         evidence=(Evidence("the service is disabled", node.name, source),),
         remedies=(Remedy(f"enable corosync on {node.name}", node.name, (manager.enable_command,)),),
+        basis=UNAUDITED,
     )
 
 
@@ -736,6 +743,7 @@ def pacemaker_not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iter
             why="The service is enabled on most other nodes. After a reboot, this node will not run resources.",
             evidence=(Evidence("the service is disabled", node.name, "systemctl is-enabled pacemaker"),),
             remedies=(Remedy(f"enable Pacemaker on {node.name}", node.name, commands),),
+            basis=UNAUDITED,
         )
 
 
@@ -757,6 +765,7 @@ def no_realtime(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why="Under high load, corosync may miss the token timeout, and the other nodes will declare the node dead.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"enable real-time priority for corosync on {node.name}", node.name, manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -769,4 +778,5 @@ def log_not_read(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             f"A corosync log file on {node.name} was skipped ({line}).",
             place=line.partition(": ")[0],
             why="A log that users other than root can modify is not reliable evidence.",
+            basis=UNAUDITED,
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.subject import Part, subjects_on
@@ -146,6 +147,7 @@ def _failed_stops(context: DiagnosisContext, view: PacemakerView) -> Iterator[Fi
                 f"Pacemaker still counts the failed stop of {resource.name} on {node}, which is now shut down cleanly.",
                 node=node,
                 remedies=(cleanup_remedy(view.state, replace(resource, blocked=False), may_fail_again=False),),
+                basis=UNAUDITED,
             )
 
 
@@ -169,6 +171,7 @@ def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
                 node=node.name,
                 why="If the database has crashed, Pacemaker would fence the node.",
                 remedies=(_reading_remedy(data, node.name),),
+                basis=UNAUDITED,
             )
 
 
@@ -194,6 +197,7 @@ def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:
                 node=node,
                 why=f"{data.database.resource} can neither write nor recover from a crash there.",
                 remedies=(Remedy(f"free space on {node}", node, manual=f"{manual} `{usage}` shows its own size."),),
+                basis=UNAUDITED,
             )
 
 
@@ -225,6 +229,7 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
         why=why,
         evidence=(Evidence(timeline, node.name, "pg_controldata"),) if data.lineage.timeline else (),
         remedies=remedies,
+        basis=UNAUDITED,
     )
 
 
@@ -388,6 +393,7 @@ def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Itera
             node=node,
             why="A failover can lose acknowledged writes. Restore the setting once a standby is in sync.",
             remedies=(remedy,) if has_standby and data.state is DataState.RUNNING else (),
+            basis=UNAUDITED,
         )
 
 
@@ -417,6 +423,7 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
                 node=node,
                 why="If Pacemaker starts there at boot, it will find the crashed instance and fence the node again.",
                 remedies=tuple(hold_fix(context, view, item, node) for item in view.members(database.resource)),
+                basis=UNAUDITED,
             )
 
 
@@ -485,4 +492,5 @@ def leftover_moves(context: DiagnosisContext) -> Iterator[Finding]:
                 f"The constraint {location.name} is left over from a move.",
                 why="It decides where the resource runs for up to an hour after that move began.",
                 remedies=(removal_remedy(f"remove {location.name}", view.state, location),),
+                basis=UNAUDITED,
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_list
 from corotui.conf.constants import AUTHKEY_PATH
@@ -120,6 +121,7 @@ def undecrypted(context: DiagnosisContext) -> Iterator[Finding]:
         "even if the file has changed since.",
         evidence=_evidence(discards),
         remedies=(Remedy("load the same key on all nodes", manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -143,6 +145,7 @@ def _old_key(
             *(Evidence("corosync started after the authkey changed", name, "stat") for name in fresh),
         ),
         remedies=(load_key_remedy(context, stale),),
+        basis=UNAUDITED,
     )
 
 
@@ -198,7 +201,7 @@ def _wrong_source(context: DiagnosisContext, sender: NodeEvidence, discards: Seq
         why="knet accepts packets on a link only from the address that the nodelist has for that link.",
         evidence=(*(Evidence(rule, sender.name, "nft list ruleset") for rule in rules[:2]), *_evidence(discards)),
         remedies=(Remedy(f"keep the source address of {sender.name}", sender.name, manual=manual),),
-        certain=bool(rules) or discards[0].address in addresses_of(sender),
+        basis=unaudited(bool(rules) or discards[0].address in addresses_of(sender)),
     )
 
 
@@ -223,6 +226,7 @@ def _old_address(context: DiagnosisContext, sender: NodeEvidence, discards: Sequ
         "reload does not change the address of a link.",
         evidence=_evidence(discards),
         remedies=(Remedy(f"load the current address of {sender.name}", manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -254,4 +258,5 @@ def foreign_packets(context: DiagnosisContext) -> Iterator[Finding]:
         "with a copy of corosync.conf. corosync discards the packets, but a clone may run the same services.",
         evidence=_evidence(strangers),
         remedies=(Remedy(f"stop corosync on {addresses}", privileged=False, manual=manual),),
+        basis=UNAUDITED,
     )

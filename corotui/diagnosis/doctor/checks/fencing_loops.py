@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
@@ -49,6 +50,7 @@ def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now:
             evidence=tuple(Evidence(f"{format_clock(item.at)}: {item.reason}", source="logs") for item in series[-3:]),
             remedies=(hold_fix(context, view, resource, node.name),),
             breaks=(Subject(Part.RETURN, node.name),),
+            basis=UNAUDITED,
         )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import CopyAuthkey, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
@@ -53,6 +54,7 @@ def not_configured(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fi
             Evidence("the only node address is a loopback address", node.name, "corosync.conf"),
         ),
         remedies=copies or (Remedy("roll out a corosync.conf", consequence=impact, action=RollOut()),),
+        basis=UNAUDITED,
     )
 
 
@@ -77,6 +79,7 @@ def not_a_member(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             Evidence(f"{node.name} is not in the nodelist", _list_names(context.reference_nodes), "corosync.conf"),
         ),
         remedies=(Remedy(f"decide whether {node.name} belongs in the cluster", node.name, manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -93,6 +96,7 @@ def nodelist_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         why="corosync keeps its old settings, but will not start again with this file.",
         remedies=(remedies.CORRECT_SHARED_CONF,) if is_shared else remedies.conf_remedies(context, node),
         breaks=(Subject(Part.LOADED_CONF, node.name),),
+        basis=UNAUDITED,
     )
 
 
@@ -113,6 +117,7 @@ def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             evidence=(Evidence(f"{CONF_PATH} is missing", node.name, "stat"),),
             remedies=fixes,
             is_dormant=node.view.running,
+            basis=UNAUDITED,
         )
 
 
@@ -170,7 +175,9 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
     others = _list_names([holder for holder in context.reference_nodes if holder != name])
     if remedies.is_being_added(context, node):
         what = f"The members' corosync.conf does not list {name}, but the newer file in the cluster directory does."
-        return Finding(Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),))
+        return Finding(
+            Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),), basis=UNAUDITED
+        )
     if remedies.is_removed(context, node):
         return Finding(
             Severity.ERROR if context.is_outside_ring(name) else Severity.WARNING,
@@ -188,6 +195,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
                     "To add the node back, run `corotui member add HOST` afterwards.",
                 ),
             ),
+            basis=UNAUDITED,
         )
     splitting = _splitting_changes(context, name, changes)
     prevents_joining = context.is_outside_ring(name) and bool(splitting)
@@ -221,6 +229,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
         remedies=fixes,
         breaks=(Subject(Part.QDEVICE, name),) if splitting else (),
         is_dormant=not splitting,
+        basis=UNAUDITED,
     )
 
 
@@ -280,6 +289,7 @@ def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingC
         ),
         remedies=_roll_out(context),
         breaks=subjects_on(holders, Part.PATH) if prevents_joining else (),
+        basis=UNAUDITED,
     )
 
 
@@ -310,6 +320,7 @@ def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence
             Evidence(_compare(change, "in the cluster directory"), holders, "corosync.conf") for change in changes
         ),
         remedies=fixes,
+        basis=UNAUDITED,
     )
 
 
@@ -348,6 +359,7 @@ def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
             ),
             remedies=(Remedy("enable encryption on all nodes", manual=manual),),
             breaks=(*subjects_on((node.name,), Part.CONF, Part.KEY), Subject(Part.RELEASE)),
+            basis=UNAUDITED,
         )
 
 
@@ -382,6 +394,7 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
                     for name in others[:1]
                 ),
                 is_dormant=running,
+                basis=UNAUDITED,
             )
 
 
@@ -430,6 +443,7 @@ def _authkey_differs(
         evidence=tuple(evidence),
         remedies=(remedy,),
         is_dormant=inside,
+        basis=UNAUDITED,
     )
 
 
@@ -456,6 +470,7 @@ def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Itera
         ),
         remedies=(_load_remedy(context, node, changes),),
         is_dormant=not splitting,
+        basis=UNAUDITED,
     )
 
 
@@ -483,6 +498,7 @@ def conf_loaded_by_some(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
                 remedies=(remedies.roll_out(context, behind[0], changes),),
                 breaks=subjects_on((other.name for other in behind), Part.LOADED_CONF),
+                basis=UNAUDITED,
             )
 
 
@@ -527,6 +543,7 @@ def authkey_readable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
             why="Anyone who has the key can join the cluster and decrypt its traffic.",
             evidence=(Evidence(f"mode {key.mode:04o}, {key.owner}:{key.group}", node.name, f"ls -l {key.path}"),),
             remedies=(Remedy(title, node.name, (command("chmod", "0400", key.path),)),),
+            basis=UNAUDITED,
         )
 
 
@@ -561,4 +578,5 @@ def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
             ),
             remedies=(Remedy(title, first.name, (RELOAD,), consequence=impact, reloads=True),),
+            basis=UNAUDITED,
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
@@ -18,7 +19,12 @@ def missing_votes(context: DiagnosisContext) -> Iterator[Finding]:
     if not context.ring.healthy or any(item.code.startswith(("qdevice-", "qnetd-")) for item in context.found):
         return
     if problems := [item for item in cluster_health(context.ring).problems if item.kind is HealthKind.VOTES]:
-        yield Finding(Severity.WARNING, DEVICE_NOT_VOTING, f"A vote is missing because {describe_problems(problems)}.")
+        yield Finding(
+            Severity.WARNING,
+            DEVICE_NOT_VOTING,
+            f"A vote is missing because {describe_problems(problems)}.",
+            basis=UNAUDITED,
+        )
 
 
 def unsettled_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -29,7 +35,7 @@ def unsettled_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterato
     if unknown := [name for name in subjects if name not in places]:
         what = f"The state of {format_list(unknown, most=4)} is unknown."
         why = "Pacemaker has not probed the resources on every node, or last saw them on a node that is offline."
-        yield Finding(Severity.INFO, "resource-unknown", what, why=why)
+        yield Finding(Severity.INFO, "resource-unknown", what, why=why, basis=UNAUDITED)
 
 
 def _unavailable_nodes(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -45,7 +51,14 @@ def _unavailable_nodes(view: PacemakerView, found: Sequence[Finding]) -> Iterato
             what = f"The remote node {node.name} is offline."
         else:
             continue
-        yield Finding(Severity.WARNING, "node-offline", what, node.name, why="Resources cannot start on this node.")
+        yield Finding(
+            Severity.WARNING,
+            "node-offline",
+            what,
+            node.name,
+            why="Resources cannot start on this node.",
+            basis=UNAUDITED,
+        )
 
 
 def unchecked_findings(view: PacemakerView) -> Iterator[Finding]:
@@ -69,4 +82,5 @@ def unchecked_findings(view: PacemakerView) -> Iterator[Finding]:
         why="The check runs the monitor action of the resource agent. Some agents change the node or the promotion "
         "scores in that action.",
         remedies=tuple(remedies),
+        basis=UNAUDITED,
     )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -67,6 +68,7 @@ def netmask_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
             remedies=(Remedy(f"correct the netmask of {interface} on {node.name}", node.name, manual=manual),),
             about=(Subject(Part.ADDRESS, node.name),),
             breaks=(Subject(Part.SUBNET, node.name), Subject(Part.LOAD, node.name), *hung_daemons(context)),
+            basis=UNAUDITED,
         )
 
 
@@ -104,6 +106,7 @@ def static_neighbor(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
                 Evidence(f"{holder.name} of {name} has the MAC address {holder.mac}", None, "ip link"),
             ),
             remedies=(Remedy(f"delete the entry for {ip} on {node.name}", node.name, manual=manual),),
+            basis=UNAUDITED,
         )
 
 
@@ -142,7 +145,9 @@ def address_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
             continue
         remedy = Remedy(f"make {ip} reachable on {node.name}", node.name, manual=f"{manual} {_PERSIST}")
         severity = link_severity(context, node)
-        yield Finding(severity, code, what, place=name, why=why, evidence=(evidence,), remedies=(remedy,))
+        yield Finding(
+            severity, code, what, place=name, why=why, evidence=(evidence,), remedies=(remedy,), basis=UNAUDITED
+        )
 
 
 def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -172,6 +177,7 @@ def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
             evidence=(*evidence, Evidence(f"{top} is a {stack.describe(top)}", node.name, "ip -d link")),
             remedies=(remedy,),
             links=(link,),
+            basis=UNAUDITED,
         )
 
 
@@ -226,6 +232,7 @@ def bond_degraded(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
                     place=name,
                     evidence=(Evidence(f"{name} {fault}", node.name, "ip -d link"),),
                     remedies=(port_remedy(node, stack.by_name[name]),),
+                    basis=UNAUDITED,
                 )
 
 
@@ -254,6 +261,7 @@ def traffic_control(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
                 why="Traffic control acts outside the firewall, so the firewall's rules do not show it.",
                 evidence=(Evidence(text, node.name, show),),
                 remedies=(Remedy(f"stop dropping cluster traffic on {name}", node.name, manual=manual),),
+                basis=UNAUDITED,
             )
 
 
@@ -270,6 +278,7 @@ def conntrack_full(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fi
             why="corosync's packets are dropped whenever their entry has expired or was evicted.",
             evidence=(Evidence(f"{count:,} of {limit:,} entries", node.name, "sysctl net.netfilter"),),
             remedies=(Remedy(f"enlarge the connection tracking table on {node.name}", node.name, manual=manual),),
+            basis=UNAUDITED,
         )
 
 
@@ -286,4 +295,5 @@ def cpu_limited(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             why="The kernel pauses corosync whenever the quota is used up, which delays the token.",
             evidence=(Evidence(line, node.name, "systemctl cat corosync"),),
             remedies=(Remedy(f"remove the CPU quota on {node.name}", node.name, manual=manual),),
+            basis=UNAUDITED,
         )

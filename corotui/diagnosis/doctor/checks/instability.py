@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -41,6 +42,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             f"From {format_clock(series.at)}, {describe_disturbance(series).text}.",
             why="A node kept joining and leaving, for example because it has an outdated corosync.conf.",
             remedies=(_investigation(series.at),),
+            basis=UNAUDITED,
         )
 
 
@@ -73,6 +75,7 @@ def _lost_node(name: str, absences: Sequence[Disturbance], losses: Sequence[Dist
         remedies=(_investigation(failures[-1].at),),
         breaks=(Subject(Part.RESTARTS, name),),
         at=failures[-1].at,
+        basis=UNAUDITED,
     )
 
 
@@ -137,4 +140,5 @@ def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
         about=subjects_on(ends, Part.LINK_STABILITY),
         breaks=subjects_on(down_now, Part.INTERFACE) if link.is_ongoing else (),
         links=() if link.link is None else (link.link,),
+        basis=UNAUDITED,
     )

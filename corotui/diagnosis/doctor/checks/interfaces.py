@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import unaudited
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -204,7 +205,7 @@ def _dead_switch(context: DiagnosisContext, ends: Sequence[_DeadEnd]) -> Finding
         why=why,
         evidence=tuple(_state(end) for end in ends),
         remedies=(Remedy(f"check the switch of link {link}", privileged=False, manual=manual),),
-        certain=is_identified,
+        basis=unaudited(is_identified),
         about=subjects_on(nodes, Part.INTERFACE),
         breaks=(*subjects_on(nodes, Part.PORT, Part.INTERFACE), *_effects(context, ends)),
         links=(link,),
@@ -241,7 +242,7 @@ def _dead_interface(context: DiagnosisContext, end: _DeadEnd, ip: IpAddress) -> 
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        certain=end.is_identified,
+        basis=unaudited(end.is_identified),
         breaks=_effects(context, [end]),
         links=(end.link,),
     )

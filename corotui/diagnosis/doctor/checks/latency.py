@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency
 from corotui.cluster.subject import Part, Subject
@@ -74,7 +75,7 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
                 for name, latency in slow[ends].items()
             ),
             remedies=(Remedy(f"relieve link {outage.link}", privileged=False, manual=manual),),
-            certain=not any(node.view.hung for node in context.nodes),  # a stalled peer answers late too
+            basis=unaudited(not any(node.view.hung for node in context.nodes)),  # a stalled peer answers late too
             breaks=(Subject(Part.AGREEMENT),),
             links=(outage.link,),
         )

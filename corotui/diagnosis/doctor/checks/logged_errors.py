@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import OUTPUT_UNUSABLE, UNEXPLAINED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_count, format_list
 from corotui.diagnosis.doctor.checks.shared.logged_problems import (
@@ -162,6 +163,7 @@ def _finding(severity: Severity, code: str, what: str, group: Sequence[LoggedPro
         why=_meaning(first.message) or "corotui does not know this message, and found no fault that explains it.",
         evidence=tuple(map(problem_evidence, group)),
         remedies=(Remedy(f"investigate the message from {first.program}", privileged=False, manual=" ".join(steps)),),
+        basis=UNAUDITED,
     )
 
 

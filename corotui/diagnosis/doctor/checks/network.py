@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, product
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -89,6 +90,7 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             evidence=tuple(evidence),
             remedies=(_restore_address(context, node, ip),),
             links=(link,),
+            basis=UNAUDITED,
         )
 
 
@@ -184,6 +186,7 @@ def address_misplaced(context: DiagnosisContext, node: NodeEvidence) -> Iterator
                     f"{expected} with `ip addr add`. Also correct the persistent network configuration.",
                 ),
             ),
+            basis=UNAUDITED,
         )
 
 
@@ -223,6 +226,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
             ),
         ),
         links=tuple({peers[text] for text in refused}),
+        basis=UNAUDITED,
     )
 
 
@@ -269,6 +273,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             ),
             remedies=(Remedy(f"correct the route from {node.name} to {listed}", node.name, manual=manual),),
             about=(Subject(Part.ROUTE, node.name),),
+            basis=UNAUDITED,
         )
 
 
@@ -337,6 +342,7 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
             evidence=tuple(evidence),
             remedies=(Remedy(f"resolve the address conflict with {name}", manual=manual),),
             breaks=(Subject(Part.AGREEMENT), Subject(Part.DELIVERY)),
+            basis=UNAUDITED,
         )
 
 
@@ -386,6 +392,7 @@ def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
                 ),
                 remedies=(Remedy(f"stop limiting cluster traffic on {interface}", node.name, manual=manual),),
                 breaks=(Subject(Part.AGREEMENT, node.name), *hung_daemons(context)),
+                basis=UNAUDITED,
             )
 
 
@@ -411,6 +418,7 @@ def nat_redirect(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
                 why="A container that publishes a port receives all incoming packets for that port.",
                 evidence=(Evidence(match[0].strip(), node.name, "nft list ruleset"),),
                 remedies=(Remedy(f"reserve UDP {listed} on {node.name} for corosync", node.name, manual=manual),),
+                basis=UNAUDITED,
             )
 
 
@@ -489,7 +497,7 @@ def _firewall(context: DiagnosisContext, node: NodeEvidence, blocked: FirewallBl
         why=why,
         evidence=tuple(evidence),
         remedies=(blocked.remedy,) if blocked.remedy else (),
-        certain=blocked.certain if replies_pass else is_confirmed or (drops and has_counted),
+        basis=unaudited(blocked.certain if replies_pass else is_confirmed or (drops and has_counted)),
         is_dormant=passes,
     )
 
@@ -566,4 +574,5 @@ def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iter
             ),
             remedies=(Remedy(f"allow UDP {port} on {node}", node, manual=manual),),
             links=tuple({ends[0] for ends in rules}),
+            basis=UNAUDITED,
         )

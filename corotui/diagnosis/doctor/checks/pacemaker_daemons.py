@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
@@ -219,11 +220,11 @@ def _not_joined(
         return
     if reason is not None:
         what = f"Pacemaker on {node.name} is running but cannot join the cluster because {reason.text}."
-        yield replace(_finding(node, NOT_JOINED, what, reason), certain=not (is_unread and reason.may_be_over))
+        yield replace(_finding(node, NOT_JOINED, what, reason), basis=unaudited(not (is_unread and reason.may_be_over)))
     elif not is_unread:
         what = f"Pacemaker on {node.name} has not joined the cluster, although it has run for {format_age(uptime)}."
         advice = "Read the log with `journalctl -u pacemaker` on this node and on the DC."
-        yield replace(_finding(node, NOT_JOINED, what, DaemonReason("", advice)), certain=False)
+        yield replace(_finding(node, NOT_JOINED, what, DaemonReason("", advice)), basis=unaudited(False))
 
 
 def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> Finding:
@@ -242,6 +243,7 @@ def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> 
         why="Resources cannot run on this node.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"repair Pacemaker on {node.name}", node.name, manual=reason.advice),),
+        basis=UNAUDITED,
     )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, product
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
@@ -162,7 +163,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
         evidence=evidence,
         remedies=(remedy,),
-        certain=False,  # the counters prove the loss, but not where it happens
+        basis=unaudited(False),  # the counters prove the loss, but not where it happens
     )
 
 
@@ -241,7 +242,7 @@ def _describe_losses(
             else "The membership is intact, but corosync retransmits many messages and links fail intermittently.",
             evidence=tuple(describe_traffic(context, pairs)),
             remedies=(measure_loss(),),
-            certain=lost.is_certain,
+            basis=unaudited(lost.is_certain),
             breaks=(Subject(Part.AGREEMENT),),
             links=tuple(links),
         )
@@ -268,7 +269,7 @@ def _settling(context: DiagnosisContext, names: Sequence[str]) -> Finding:
         why="Links and membership normally recover within seconds. If this persists, large packets may be lost. "
         "Run `corotui network --prove` to check.",
         evidence=(*traffic, *(Evidence("some links of the node are down", name, STATS) for name in names)),
-        certain=False,
+        basis=unaudited(False),
     )
 
 
@@ -282,7 +283,7 @@ def links_lost(context: DiagnosisContext) -> Iterator[Finding]:
     if rising:
         listed = format_list([f"link {number} {first}-{second}" for number, first, second in sorted(rising)], most=8)
         what = f"These links answer pings again and are coming up: {listed}."
-        yield Finding(Severity.WARNING, SETTLING, what, certain=False)
+        yield Finding(Severity.WARNING, SETTLING, what, basis=unaudited(False))
     for finding in context.ring.findings if len(rising) < len(down) else ():
         if finding.code == LINK_DOWN and affected_nodes(finding).isdisjoint(context.explained):
             why = "Link redundancy is lost. Another link failure will disconnect a node from the cluster."
@@ -300,7 +301,7 @@ def excessive_retransmits(context: DiagnosisContext) -> Iterator[Finding]:
             why="A node is missing messages because packets (usually large ones) are lost, or because it is too slow.",
             evidence=tuple(Evidence(f"mcast_retx +{count}", name, "stats.srp") for name, count in retransmits.items()),
             remedies=(measure_loss(),),
-            certain=False,
+            basis=unaudited(False),
         )
 
 
@@ -412,4 +413,5 @@ def _mtu_findings(
             evidence=tuple(item for outage in outages for pair in sorted(outage.pairs) for item in signs[pair]),
             remedies=(measure_loss(),),
             links=tuple(outage.link for outage in outages),
+            basis=UNAUDITED,
         )

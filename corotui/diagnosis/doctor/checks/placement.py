@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -47,6 +48,7 @@ def _split_instances(context: DiagnosisContext, resource: Resource, signs: Mappi
         evidence=tuple(signs.values()),
         remedies=(partition_stop(views),) if are_distinct else (),
         about=(Subject(Part.UNITY),),
+        basis=UNAUDITED,
     )
 
 
@@ -70,6 +72,7 @@ def running_elsewhere(context: DiagnosisContext, view: PacemakerView) -> Iterato
             why="The instances may write to the same data. Pacemaker does not monitor the other instance.",
             evidence=tuple(signs.values()),
             remedies=tuple(_stop_remedy(view.config(resource), resource, node) for node in signs),
+            basis=UNAUDITED,
         )
 
 

@@ -6,6 +6,7 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
@@ -72,6 +73,7 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         evidence=(*evidence, *exits.values(), *list_changes(names[0], changes)),
         remedies=_end_local_edit(context, edited, list(exits)),
         breaks=subjects_on((*names, *exits), Part.CONF, Part.LOADED_CONF),
+        basis=UNAUDITED,
     )
 
 
@@ -96,6 +98,7 @@ def _exits_without_edit(context: DiagnosisContext, exits: Mapping[str, Evidence]
             evidence=(exits[node.name],),
             remedies=(remedy,),
             breaks=(Subject(Part.CONF, node.name),),
+            basis=UNAUDITED,
         )
 
 
@@ -182,7 +185,9 @@ def _name_finding(
         remedy = _followed_by(remedy, restart)
     if not is_stopped:
         what = f"On {node.name}, the node's own name {outcome}."
-        finding = Finding(Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), is_dormant=True)
+        finding = Finding(
+            Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), is_dormant=True, basis=UNAUDITED
+        )
         return replace(finding, remedies=(remedy,))
     if logged := last_line(node.stack_log, "pve-name-unresolved"):
         evidence.insert(0, Evidence(logged, node.name, "journal"))
@@ -195,6 +200,7 @@ def _name_finding(
         evidence=tuple(evidence),
         remedies=(remedy,),
         breaks=(Subject(Part.NAMES, node.name),),
+        basis=UNAUDITED,
     )
 
 
@@ -234,6 +240,7 @@ def shared_address(context: DiagnosisContext) -> Iterator[Finding]:
             evidence=(Evidence(f"{name} has the address {address}", witness.name, "/etc/pve/.members"),),
             remedies=(Remedy(f"correct /etc/hosts on {name}", name, privileged=False, manual=manual),),
             about=(Subject(Part.PMXCFS, name),),
+            basis=UNAUDITED,
         )
 
 
@@ -250,7 +257,9 @@ def daemon_faults(context: DiagnosisContext) -> Iterator[Finding]:
             what = f"The login on {node.name} failed, probably because root's SSH keys are missing with /etc/pve."
             evidence = (Evidence(node.error, node.name, "ssh"),)
             about = (Subject(Part.ACCESS, node.name),)
-            yield Finding(Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence, about=about)
+            yield Finding(
+                Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence, about=about, basis=UNAUDITED
+            )
 
 
 def _restart(context: DiagnosisContext, node: NodeEvidence, verb: str) -> Remedy:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
@@ -51,6 +52,7 @@ def _removed(context: DiagnosisContext, node: NodeEvidence) -> Finding:
         why="Do not start corosync on this node. It still has the cluster's key and an old copy of /etc/pve.",
         evidence=(Evidence(f"{node.name} is not listed", joined(context.ring.members), _MEMBERS),),
         remedies=(Remedy(title, privileged=False, manual=manual),),
+        basis=UNAUDITED,
     )
 
 
@@ -68,6 +70,7 @@ def _standalone(context: DiagnosisContext, node: NodeEvidence) -> Finding:
         evidence=(Evidence("/etc/pve has no corosync.conf", node.name, _MEMBERS),),
         remedies=(Remedy(f"remove the old entry of {node.name}", privileged=False, manual=manual),),
         about=(Subject(Part.NODE, node.name),),
+        basis=UNAUDITED,
     )
 
 
@@ -89,6 +92,7 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             evidence=(evidence, Evidence(node.error, node.name, "ssh")),
             remedies=(Remedy(f"let {node.name} reach the cluster", node.name, privileged=False, manual=manual),),
             breaks=(Subject(part_of(pmxcfs.LOGIN_FAILED), node.name),),
+            basis=UNAUDITED,
         )
     elif node.view.pmxcfs is not None and node.view.pmxcfs.state is PmxcfsState.OK:
         what = f"{node.name} has not finished joining the Proxmox VE cluster."
@@ -98,7 +102,9 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             why = "Migrations and consoles verify the node with that key, so they will probably fail."
             evidence = Evidence("this is not the node's RSA key", node.name, "/etc/pve/local/ssh_known_hosts")
         remedy = Remedy(f"update the certificate and the keys of {node.name}", node.name, _FINISH_JOIN)
-        yield Finding(Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,))
+        yield Finding(
+            Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,), basis=UNAUDITED
+        )
 
 
 def diverged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -112,7 +118,7 @@ def diverged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]
     if sum(side.is_quorate for side in merge.sides) > 1:
         return
     if what := merge.losses.get(node.name):
-        yield Finding(Severity.ERROR, pmxcfs.DIVERGED, what, remedies=(pmxcfs.CHOOSE_DATABASE,))
+        yield Finding(Severity.ERROR, pmxcfs.DIVERGED, what, remedies=(pmxcfs.CHOOSE_DATABASE,), basis=UNAUDITED)
     elif node.name in merge.unread:
         why = "The /etc/pve with more writes replaces the other one. corotui reads that count with sqlite3."
-        yield Finding(Severity.WARNING, pmxcfs.UNREADABLE, merge.gap, why=why)
+        yield Finding(Severity.WARNING, pmxcfs.UNREADABLE, merge.gap, why=why, basis=UNAUDITED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import joined
@@ -83,7 +84,7 @@ def name_clash(context: DiagnosisContext) -> Iterator[Finding]:
         why="qnetd identifies a cluster only by its name, so it cannot vote correctly for either cluster.",
         evidence=(*(_describe_client(address, client) for client in strangers[:4]), *rejections[:2]),
         remedies=(Remedy("give the clusters different names", privileged=False, manual=manual),),
-        certain=is_certain,
+        basis=unaudited(is_certain),
         # While qnetd withholds its decision, a new membership cannot form.
         breaks=(Subject(Part.DEVICE_VOTE), Subject(Part.MEMBERSHIP)),
     )
@@ -189,7 +190,7 @@ def _explain_unreachable(context: DiagnosisContext, host: QnetdReport, finding: 
 
 def _cause(what: str, evidence: Sequence[Evidence], title: str, manual: str) -> Finding:
     remedy = Remedy(title, privileged=False, manual=manual)
-    return Finding(Severity.ERROR, UNREACHABLE, what, evidence=tuple(evidence), remedies=(remedy,))
+    return Finding(Severity.ERROR, UNREACHABLE, what, evidence=tuple(evidence), remedies=(remedy,), basis=UNAUDITED)
 
 
 def _hung(host: QnetdReport) -> Finding:

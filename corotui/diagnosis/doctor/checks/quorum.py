@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import (
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
@@ -85,7 +86,7 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
         elif finding.code == VOTES_DIFFER and settled:
             yield replace(finding, remedies=_reload_votes(context))
         elif finding.code == VOTES_DIFFER and not context.has_error:
-            yield replace(finding, severity=Severity.WARNING, certain=False, about=(Subject(Part.AGREEMENT),))
+            yield replace(finding, severity=Severity.WARNING, basis=unaudited(False), about=(Subject(Part.AGREEMENT),))
 
 
 def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
@@ -131,7 +132,7 @@ def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             f"{node.name} is not a cluster member, and the cause is unknown.",
             why="The last lines of the node's log may show the cause.",
             evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
-            certain=False,
+            basis=unaudited(False),
         )
 
 
@@ -159,6 +160,7 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             Evidence(_describe_own_view(node), node.name, _TOOL),
             Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
         ),
+        basis=UNAUDITED,
     )
 
 
@@ -204,7 +206,7 @@ def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
                 )
                 for node in forming
             ),
-            certain=False,
+            basis=unaudited(False),
         )
 
 
@@ -234,7 +236,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
-        certain=seconds > 1,
+        basis=unaudited(seconds > 1),
     )
 
 
@@ -286,7 +288,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                         manual=f"Check the journal on {name} for the stop requests.",
                     ),
                 ),
-                certain=node.view.running,  # otherwise a second sample shows whether the node returns
+                basis=unaudited(node.view.running),  # otherwise a second sample shows whether the node returns
             )
 
 
@@ -351,6 +353,7 @@ def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> 
             why=_WAIT_FOR_ALL,
             evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
             remedies=(Remedy(f"start {missing}", manual="Quorum returns when all nodes have joined."),),
+            basis=UNAUDITED,
         )
 
 
@@ -369,6 +372,7 @@ def _too_many_votes(context: DiagnosisContext, running: Sequence[NodeEvidence]) 
                 Evidence(f"expected votes: {node.view.expected_votes}", node.name, _TOOL) for node in affected
             ),
             remedies=_reload_votes(context),
+            basis=UNAUDITED,
         )
 
 

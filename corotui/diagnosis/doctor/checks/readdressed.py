@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, NewAddress, Remedy, RollOut, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, subjects_on
@@ -134,6 +135,7 @@ def _address_gone(context: DiagnosisContext, moves: Sequence[_Move], what: str) 
         # corosync does not start without one of its addresses.
         breaks=subjects_on((node.name for node in context.nodes if node.name in names and node.is_down), Part.COROSYNC),
         links=tuple(sorted({move.link for move in moves})),
+        basis=UNAUDITED,
     )
 
 
@@ -152,7 +154,7 @@ def _choice(context: DiagnosisContext, moves: Sequence[_Move]) -> Finding:
         why=why,
         evidence=tuple(_evidence(name, moves) for name in names),
         remedies=(_accept(context, f"move {links} to {listed}", moves),),
-        certain=False,
+        basis=unaudited(False),
     )
 
 

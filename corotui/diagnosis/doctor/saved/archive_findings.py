@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse
@@ -92,6 +93,7 @@ def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
                 f"corosync.conf on {name} differs from the file on {format_list(holders, most=3)}.",
                 node=name,
                 evidence=tuple(Evidence(change.phrase, name, "corosync.conf") for change in changes[:4]),
+                basis=UNAUDITED,
             )
 
 
@@ -108,5 +110,5 @@ def logged_finding(node: str, logged: LoggedMessage) -> Finding:
         node=node,
         why=" ".join(filter(None, (causes, next_steps))),
         evidence=(Evidence(logged.line, node, f"log{times}"),),
-        certain=False,
+        basis=unaudited(False),
     )

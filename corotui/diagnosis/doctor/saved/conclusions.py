@@ -10,6 +10,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.saved.error_findings import entry_remedies
@@ -132,7 +133,9 @@ def _exit_codes(summary: LogSummary) -> list[Finding]:
             entry = found.message
             if entry.key.startswith("exit ") and logged.explanation.message.key == "process-exited":
                 what = f"corosync ended with the exit code {entry.key.split()[1]}. {entry.means}"
-                finding = Finding(Severity.WARNING, "unit-down", what, remedies=entry_remedies(entry), certain=False)
+                finding = Finding(
+                    Severity.WARNING, "unit-down", what, remedies=entry_remedies(entry), basis=unaudited(False)
+                )
                 findings.append(about_entry(finding, entry, split_message(logged.line).host))
     return findings
 
@@ -144,7 +147,9 @@ def _from_sequences(summary: LogSummary, incidents: IncidentResults) -> list[Log
         entry = logged.explanation.message
         is_covered = logged.end_line or (entry.is_incident and incidents.has_any)
         if entry.key.startswith(("log ", "ring ")) and not is_covered:
-            finding = Finding(Severity.WARNING, entry.key.partition(" ")[2], logged.explanation.sentence, certain=False)
+            finding = Finding(
+                Severity.WARNING, entry.key.partition(" ")[2], logged.explanation.sentence, basis=unaudited(False)
+            )
             finding = replace(finding, why=entry.means, remedies=entry_remedies(entry), about=(Subject(Part.LINK),))
             at = time_of_line(logged.line)
             failures.append(LoggedFailure(finding, None if at is None else (at - LOSS_LEAD, at)))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
 from corotui.stack.logs.error_ranking import LoggedError
@@ -24,7 +25,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
     sentences = [_occurrence(error)]
     if entry is not None and error.has_ended:
         sentences.append(f"This has ended. At the time: {entry.means}")
-        return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip())
+        return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip(), basis=UNAUDITED)
     if entry is not None:
         sentences.insert(0, entry.means)
         remedies = entry_remedies(entry)
@@ -46,7 +47,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
         why=" ".join(filter(None, sentences)),
         evidence=tuple(evidence),
         remedies=remedies,
-        certain=False,
+        basis=unaudited(False),
     )
 
 

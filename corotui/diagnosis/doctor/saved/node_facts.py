@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.short_names import comparable_name
@@ -86,6 +87,7 @@ def _interface_finding(node: str, name: str, flags: str, *, is_only_link: bool) 
         remedies=(Remedy(f"bring {name} up on {node}", manual=manual),),
         about=(node_subject(Part.INTERFACE, node),),
         breaks=on_host(node, *NEED_COROSYNC) if is_only_link else (),
+        basis=UNAUDITED,
     )
 
 

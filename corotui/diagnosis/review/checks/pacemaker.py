@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import ceil
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -39,6 +40,7 @@ def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutco
             remedies=(
                 Remedy("enable fencing", manual=f"Run `corotui fencing add`, or configure SBD and set {option}=true."),
             ),
+            basis=UNAUDITED,
         )
     if is_all_unmanaged(evidence):
         yield Finding(
@@ -47,10 +49,11 @@ def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutco
             "Pacemaker manages no resource, so it neither fences a failed node nor recovers its services.",
             why="Maintenance mode is on, or all resources are unmanaged.",
             remedies=(Remedy("end maintenance mode", manual="Run `corotui doctor`, which shows the impact first."),),
+            basis=UNAUDITED,
         )
     if cib.no_quorum_policy == "ignore" and len(evidence.settings.node_ids) > 2:
         what = "no-quorum-policy is ignore, so a partition without quorum can fence the majority."
-        yield Finding(Severity.WARNING, "quorum-policy", what)
+        yield Finding(Severity.WARNING, "quorum-policy", what, basis=UNAUDITED)
     yield from _leftovers(cib)
 
 
@@ -60,7 +63,13 @@ def _devices(evidence: ReviewEvidence) -> Iterator[Finding]:
             f"Read the agent's error in the journal, correct it, and run `{command('crm_resource', '-C', '-r', name)}`."
         )
         what = f"The fence device {name} has failed and is not running on any node."
-        yield Finding(Severity.ERROR, "fence-device-down", what, remedies=(Remedy("fix the device", manual=advice),))
+        yield Finding(
+            Severity.ERROR,
+            "fence-device-down",
+            what,
+            remedies=(Remedy("fix the device", manual=advice),),
+            basis=UNAUDITED,
+        )
 
 
 def _race(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
@@ -80,7 +89,9 @@ def _race(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Itera
         "if a resource has a priority."
     )
     what = "No delay favors one node, so the two nodes can fence each other at the same time."
-    yield Finding(Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),))
+    yield Finding(
+        Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),), basis=UNAUDITED
+    )
 
 
 def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
@@ -111,7 +122,7 @@ def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
         else:
             what = f"{cib.option_name('timeout')} is only {timeout:g} s."
             remedy = set_property(cib.option_name("timeout"), wanted)
-        yield Finding(severity, "fencing-timeout-short", what, why=why, remedies=(remedy,))
+        yield Finding(severity, "fencing-timeout-short", what, why=why, remedies=(remedy,), basis=UNAUDITED)
 
 
 def _fencing_monitors(cib: Cib) -> Iterator[Finding]:
@@ -129,6 +140,7 @@ def _fencing_monitors(cib: Cib) -> Iterator[Finding]:
             f"One failed monitor of {format_list(names, most=6)} gets the node fenced (on-fail=fence).",
             why="A timeout also counts as a failure. The fencing interrupts all resources on the node.",
             remedies=(Remedy("check that this is intended", manual=advice),),
+            basis=UNAUDITED,
         )
 
 
@@ -149,6 +161,7 @@ def _leftovers_of_move(resource: str, names: Sequence[str]) -> Iterator[Finding]
         f"A move by corotui still restricts {resource}: {format_list(names)}.",
         why="These constraints override the preferences of the resource until an hour after the move.",
         remedies=(Remedy("remove the constraints", manual=f"{manual} The resource may then move."),),
+        basis=UNAUDITED,
     )
 
 
@@ -165,6 +178,7 @@ def _leftovers(cib: Cib) -> Iterator[Finding]:
             f"A move or ban command still restricts {resource}: {format_list(names, most=6)}.",
             why="These constraints stay until they are cleared, and a ban also applies in a failover.",
             remedies=(Remedy("clear the constraints", manual=f"Run `{clear}`. The resource may then move."),),
+            basis=UNAUDITED,
         )
     for resource in dict.fromkeys(location.resource for location in cib.locations):
         yield from _leftovers_of_move(resource, move_constraints(cib, resource))
@@ -178,4 +192,5 @@ def _leftovers(cib: Cib) -> Iterator[Finding]:
             remedies=(
                 Remedy("clear the failures", manual=f"Fix the cause, then run `{cleanup}`. The resource may move."),
             ),
+            basis=UNAUDITED,
         )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import ceil
 
+from corotui.cluster.basis import UNAUDITED
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.model import StackQuery
@@ -26,7 +27,13 @@ def sbd_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
     for risk in find_risks(evidence.stack, evidence.settings):
         if evidence.is_from_file and risk.code == "dlm-multiple-links":
             continue  # only dlm.conf shows the protocol
-        yield Finding(risk.severity, risk.code, risk.message, remedies=(Remedy("remove the risk", manual=risk.advice),))
+        yield Finding(
+            risk.severity,
+            risk.code,
+            risk.message,
+            remedies=(Remedy("remove the risk", manual=risk.advice),),
+            basis=UNAUDITED,
+        )
     by_node = evidence.stack.sbd
     if not by_node:
         return
@@ -54,10 +61,11 @@ def _coverage(evidence: ReviewEvidence) -> Iterator[Finding]:
                 remedies=(
                     Remedy("start sbd", manual=f"Run `systemctl enable sbd` there, then `corotui restart {name}`."),
                 ),
+                basis=UNAUDITED,
             )
     if len({(sbd.watchdog_timeout, len(sbd.disks)) for sbd in by_node.values()}) > 1:
         what = f"The watchdog timeout or the number of SBD disks differs between {format_list(list(by_node), most=6)}."
-        yield Finding(Severity.WARNING, "sbd-settings-differ", what)
+        yield Finding(Severity.WARNING, "sbd-settings-differ", what, basis=UNAUDITED)
 
 
 def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
@@ -67,11 +75,18 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             "sbd-msgwait-short",
             f"SBD's msgwait ({sbd.msgwait} s) is less than twice its watchdog timeout ({sbd.watchdog_timeout} s).",
             why="A node can count as fenced before its watchdog has reset it.",
+            basis=UNAUDITED,
         )
     if not sbd.watches_pacemaker:
         what = "SBD_PACEMAKER is off, so sbd ignores Pacemaker's state and quorum."
         why = "A node without quorum keeps running." if sbd.is_diskless else "Losing the SBD disks resets all nodes."
-        yield Finding(Severity.ERROR if sbd.is_diskless else Severity.WARNING, "sbd-ignores-pacemaker", what, why=why)
+        yield Finding(
+            Severity.ERROR if sbd.is_diskless else Severity.WARNING,
+            "sbd-ignores-pacemaker",
+            what,
+            why=why,
+            basis=UNAUDITED,
+        )
     if sbd.start_timeout is not None and sbd.start_delay >= sbd.start_timeout:
         needed = ceil(_MARGIN * sbd.start_delay)
         yield Finding(
@@ -80,6 +95,7 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             f"SBD_DELAY_START ({sbd.start_delay} s) exceeds sbd.service's start timeout ({sbd.start_timeout:g} s).",
             why="sbd and Pacemaker cannot start after a reboot.",
             remedies=(Remedy("extend the timeout", manual=f"Set TimeoutStartSec={needed} with `systemctl edit sbd`."),),
+            basis=UNAUDITED,
         )
     platform = evidence.platform
     if platform is not None and sbd.watchdog_timeout < platform.watchdog_timeout:
@@ -89,6 +105,7 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             f"SBD's watchdog timeout is only {sbd.watchdog_timeout} s.",
             why=f"Host maintenance can pause a node for longer. For {platform.name}, {platform.source} gives "
             f"{platform.watchdog_timeout} s.",
+            basis=UNAUDITED,
         )
     wanted = detection_seconds(evidence) + (sbd.msgwait or 2 * sbd.watchdog_timeout)
     if 0 < sbd.start_delay < wanted:
@@ -97,6 +114,7 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             "sbd-start-delay-short",
             f"SBD_DELAY_START ({sbd.start_delay} s) is shorter than a fencing takes ({wanted} s).",
             why="A node that boots quickly rejoins before its own fencing is complete, and then stops Pacemaker.",
+            basis=UNAUDITED,
         )
 
 
@@ -112,6 +130,7 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"({sbd.watchdog_timeout} s).",
             why="Pacemaker can start a lost node's resources elsewhere before that node has been reset.",
             remedies=(set_property(watchdog_option, reset_time),),
+            basis=UNAUDITED,
         )
     wait = max(cib.watchdog_timeout, reset_time) if sbd.is_diskless else sbd.msgwait or reset_time
     detection = detection_seconds(evidence)
@@ -123,6 +142,7 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"{timeout_option} ({cib.fencing_timeout:g} s) is less than 1.2 times the {wait:g} s that SBD needs.",
             why="Fencing can time out before SBD has completed it.",
             remedies=remedies,
+            basis=UNAUDITED,
         )
     elif cib.fencing_timeout < _MARGIN * wait + detection:
         yield Finding(
@@ -131,4 +151,5 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"{timeout_option} ({cib.fencing_timeout:g} s) leaves no room for token + consensus ({detection} s).",
             why=f"crmsh (2026) adds that time to 1.2 times the {wait:g} s that SBD needs.",
             remedies=remedies,
+            basis=UNAUDITED,
         )

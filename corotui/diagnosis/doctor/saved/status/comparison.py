@@ -8,6 +8,7 @@ from itertools import combinations, islice
 from typing import NamedTuple
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import (
     PROBLEMS_ENDED,
     SEPARATE_RINGS,
@@ -149,7 +150,7 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
         why=why,
         evidence=times,
         remedies=(_SPLIT_REMEDY,),
-        certain=is_certain,
+        basis=unaudited(is_certain),
         about=(Subject(Part.UNITY),),
         breaks=_missed_by_others([_online(side) for side in sides]),
     )
@@ -185,7 +186,7 @@ def _apart(sides: Sequence[str], *, is_certain: bool, lacks_quorum: bool) -> Fin
         "silent-drop",
         f"corosync runs on {format_list(sides, most=6)}, but they do not reach each other.",
         remedies=(_APART_REMEDY,),
-        certain=is_certain,
+        basis=unaudited(is_certain),
         about=(Subject(Part.PATH),),
     )
 
@@ -204,7 +205,9 @@ def _separate(clusters: Sequence[str]) -> Finding:
     """It is not an error, because the operator may have pasted two clusters on purpose."""
     what = f"The statuses show separate clusters, which do not know each other: {format_list(clusters)}."
     about = (Subject(Part.UNITY),)
-    return Finding(Severity.WARNING, SEPARATE_RINGS, what, remedies=(_SEPARATE_REMEDY,), certain=False, about=about)
+    return Finding(
+        Severity.WARNING, SEPARATE_RINGS, what, remedies=(_SEPARATE_REMEDY,), basis=unaudited(False), about=about
+    )
 
 
 def _single_places(state: Pacemaker) -> dict[str, list[str]]:
@@ -223,7 +226,14 @@ def _ended(replaced: Sequence[SavedStatus]) -> Iterator[Finding]:
         if problems and status.updated_at is not None:
             what = f"An older status, of {format_datetime(status.updated_at)}, shows this: {problems[0].what}"
             evidence = tuple(Evidence(finding.what) for finding in problems[1 : 1 + _MAX_QUOTED])
-            yield Finding(Severity.INFO, PROBLEMS_ENDED, what, why="A later status replaces it.", evidence=evidence)
+            yield Finding(
+                Severity.INFO,
+                PROBLEMS_ENDED,
+                what,
+                why="A later status replaces it.",
+                evidence=evidence,
+                basis=UNAUDITED,
+            )
 
 
 def _gaps(status: SavedStatus) -> Iterator[str]:
@@ -306,14 +316,14 @@ def membership_findings(quorums: Sequence[NodeQuorum]) -> Iterator[Finding]:
         are_apart = set(members[0]).isdisjoint(members[1])
         if are_apart and first.quorate and second.quorate:
             what = f"The cluster is split, and both sides have quorum: {format_list(views)}."
-            yield Finding(Severity.ERROR, SPLIT_BRAIN, what, remedies=(_SPLIT_REMEDY,), certain=False)
+            yield Finding(Severity.ERROR, SPLIT_BRAIN, what, remedies=(_SPLIT_REMEDY,), basis=unaudited(False))
         elif are_apart and False in (first.quorate, second.quorate):
             sides = dict.fromkeys(f"node {'+'.join(_member_ids(quorum.status))}" for quorum in listed)
             yield _apart(list(sides), is_certain=False, lacks_quorum=True)
         else:
             what = f"The nodes disagree about the members: {format_list(views)}."
             why = "The outputs are from different moments, or the cluster is split."
-            yield Finding(Severity.WARNING, VIEWS_DISAGREE, what, why=why, certain=False)
+            yield Finding(Severity.WARNING, VIEWS_DISAGREE, what, why=why, basis=unaudited(False))
         return
 
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from corotui.cluster.basis import UNAUDITED, unaudited
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import excerpt, format_list
@@ -82,6 +83,7 @@ def _no_controller() -> Finding:
         why="This is normal only for about 20 s after Pacemaker starts.",
         remedies=(Remedy("check Pacemaker", manual=manual, is_general=True),),
         about=(Subject(Part.PACEMAKER, SOME_NODE),),
+        basis=UNAUDITED,
     )
 
 
@@ -118,7 +120,7 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
         why = "A constraint may keep it from that node. The output shows no constraints."
         finding = replace(finding, severity=Severity.INFO, why=why)
     if not _is_proven(status, finding.code):
-        finding = replace(finding, certain=False)
+        finding = replace(finding, basis=unaudited(False))
     is_down = any(service.state is ServiceState.DOWN for service in state.services)
     if is_down and finding.code in ("resource-failed", "resource-stopped"):
         return replace(finding, severity=Severity.ERROR)
@@ -159,24 +161,30 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
         why = "By default, Pacemaker then runs no resources and fences no node."
         remedy = Remedy("restore the missing votes", manual=manual)
         breaks = () if state.may_run_resources else (STOPPED_RESOURCES,)
-        yield Finding(Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,), breaks=breaks)
+        yield Finding(
+            Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,), breaks=breaks, basis=UNAUDITED
+        )
     if status.lacks_fence_device:
         what = "Fencing is enabled, but no fence device is configured, so Pacemaker starts no resources."
         remedy = Remedy("configure fencing", manual="Run `corotui fencing add`, or configure SBD.")
-        yield Finding(Severity.ERROR, "node-unfenceable", what, remedies=(remedy,), breaks=(STOPPED_RESOURCES,))
+        yield Finding(
+            Severity.ERROR, "node-unfenceable", what, remedies=(remedy,), breaks=(STOPPED_RESOURCES,), basis=UNAUDITED
+        )
     for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
         if names := [node.name for node in state.members if node.state == word]:
             what = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'} {word} in Pacemaker."
             manual = f"Run `systemctl status corosync pacemaker` on {names[0]}."
             remedy = Remedy("check the node", manual=manual, is_general=True)
             about = subjects_on(map(comparable_name, names), Part.PACEMAKER)
-            yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about)
+            yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about, basis=UNAUDITED)
     unclean = {node.name for node in state.nodes if node.unclean}
     if failures := [failure for failure in state.fence_failures if failure.resource not in unclean]:
         what = f"An attempt to fence {failures[0].resource} has failed."
         remedy = Remedy("test the fence devices", manual="Run `corotui fencing status`.")
         evidence = failure_evidence(failures)
-        yield Finding(Severity.WARNING, "fence-attempt-failed", what, evidence=evidence, remedies=(remedy,))
+        yield Finding(
+            Severity.WARNING, "fence-attempt-failed", what, evidence=evidence, remedies=(remedy,), basis=UNAUDITED
+        )
 
 
 def _other_failures(state: Pacemaker) -> Iterator[Finding]:
@@ -195,6 +203,7 @@ def _other_failures(state: Pacemaker) -> Iterator[Finding]:
             evidence=failure_evidence(failures[1:]),
             remedies=(retry_remedy(name),),
             about=(Subject(Part.RESOURCE, name),),
+            basis=UNAUDITED,
         )
 
 
@@ -202,7 +211,7 @@ def _attributes(status: SavedStatus) -> Iterator[Finding]:
     for (node, name), value in status.attributes.items():
         for pattern, code, meaning in _ATTRIBUTES:
             if re.fullmatch(pattern, f"{name}={value}"):
-                yield Finding(Severity.WARNING, code, f"{node} {meaning} ({name}={value}).", node)
+                yield Finding(Severity.WARNING, code, f"{node} {meaning} ({name}={value}).", node, basis=UNAUDITED)
 
 
 def _rejected_standbys(status: SavedStatus) -> Iterator[Finding]:
@@ -217,7 +226,7 @@ def _rejected_standbys(status: SavedStatus) -> Iterator[Finding]:
         ):
             what = f"{resource.name} cannot be promoted on {format_list(standbys, most=4)}, because {name} is negative."
             why = "The agent has rejected every standby, so the service would stay down after a failure."
-            yield Finding(Severity.WARNING, STANDBY_UNFIT, what, place=resource.name, why=why)
+            yield Finding(Severity.WARNING, STANDBY_UNFIT, what, place=resource.name, why=why, basis=UNAUDITED)
 
 
 def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
@@ -233,12 +242,17 @@ def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
                 why="It may not run there until the failure is cleared." if is_banned else "",
                 remedies=(retry_remedy(item.resource),),
                 about=(Subject(Part.RESOURCE, item.resource),),
+                basis=UNAUDITED,
             )
 
 
 def _notices(status: SavedStatus) -> Iterator[Finding]:
     unclean = {node.name for node in status.state.nodes if node.unclean}
     if pending := [name for name in dict.fromkeys(status.state.pending_fencing) if name not in unclean]:
-        yield Finding(Severity.WARNING, _NOTICE, f"The fencing of {format_list(pending, most=4)} is pending.")
+        yield Finding(
+            Severity.WARNING, _NOTICE, f"The fencing of {format_list(pending, most=4)} is pending.", basis=UNAUDITED
+        )
     for text in status.notices[:_MAX_NOTICES]:
-        yield Finding(Severity.WARNING, _NOTICE, f'The status says: "{excerpt(redact(text), _MAX_QUOTE)}"')
+        yield Finding(
+            Severity.WARNING, _NOTICE, f'The status says: "{excerpt(redact(text), _MAX_QUOTE)}"', basis=UNAUDITED
+        )
