@@ -17,6 +17,7 @@ from corotui.monitor.events.kinds import EventFields, EventKind, EventSource, Wo
 from corotui.monitor.events.released_text import released_wording
 from corotui.monitor.events.text import current_wording
 from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
+from corotui.monitor.services.check_result import ServiceCheckResult
 from corotui.monitor.stability.model import NodeLoad, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
@@ -304,6 +305,8 @@ class Ring:
     operations: tuple[RunningOperation, ...] = field(default=(), compare=False)
     clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
     """The results of the probes of the started services, by service."""
+    checks: tuple[ServiceCheckResult, ...] = ()
+    """The results of the operator's checks. A service that is not started has none."""
 
     @property
     def unreachable(self) -> tuple[str, ...]:
