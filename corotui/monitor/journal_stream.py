@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from bisect import insort
 from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import suppress
 from operator import attrgetter
 from typing import Final
 
@@ -23,9 +24,11 @@ MAX_LOG_LINES: Final = 2_000
 _INITIAL_LINES = 300  # existing lines that are read from each node at the start
 _QUEUE_SIZE = 50  # lines that are buffered for the consumer of `follow_logs`
 _RETRY_DELAY = 5.0  # seconds before reconnecting to a lost node
+_MAX_RETRY_DELAY = 30.0  # the delay grows to this while a node sends no line, as one without a journal does
 _END_OF_SETTINGS = "end-of-settings"
 
 # stdin closes when the session ends. journalctl would not notice until its next line, so the script kills it.
+# If journalctl exits first, the script ends too, so that a new session replaces it.
 _SCRIPT = f"""
 cib_settings
 printf '\\n%s\\n' {_END_OF_SETTINGS}
@@ -34,8 +37,11 @@ form=$(precise_form)
 date +%s.%N
 corosync_journal exec journalctl -q -f -n {_INITIAL_LINES} -o "$form" \\
     _SYSTEMD_UNIT=pacemaker.service + UNIT=pacemaker.service _PID=1 + 2>/dev/null &
-while read -r _; do :; done
-kill $!
+follower=$!
+exec 3<&0
+{{ while read -r _; do :; done; kill "$follower"; }} <&3 >/dev/null 2>&1 &
+wait "$follower"
+kill $! 2>/dev/null
 #end"""
 
 
@@ -84,6 +90,7 @@ async def _learn_secrets(session: LineSession) -> None:
 
 async def _follow(connections: Connections, name: str, lines: asyncio.Queue[LoggedLine]) -> None:
     last = 0.0
+    delay = _RETRY_DELAY
     while True:
         try:
             shell = await connections.shell(name)
@@ -97,9 +104,18 @@ async def _follow(connections: Connections, name: str, lines: asyncio.Queue[Logg
                         # each session measures the clock offset again, so times vary slightly
                         if line.at > known + 0.001:
                             last = line.at
+                            delay = _RETRY_DELAY
                             await lines.put(line)
         except (AuthenticationError, HostKeyError):
-            return  # `watch` reports this error; repeated refused logins lock accounts
+            await _wait_for_login(connections, name)
         except CorotuiError:
             pass
-        await asyncio.sleep(_RETRY_DELAY)
+        await asyncio.sleep(delay)
+        delay = min(2 * delay, _MAX_RETRY_DELAY)
+
+
+async def _wait_for_login(connections: Connections, name: str) -> None:
+    """Wait until another task has logged in. `watch` reports and retries a refused login; more would lock accounts."""
+    with suppress(KeyError):  # the node has been removed
+        while isinstance(connections.current_shell(name), CorotuiError):  # noqa: ASYNC110 - a login has no event
+            await asyncio.sleep(_RETRY_DELAY)

@@ -183,6 +183,11 @@ class NodeView:
         return self.reachable and self.running and not self.hung
 
     @property
+    def drops_connections(self) -> bool:
+        """True if corosync gives no answer because its tools cannot connect. It may work as a member nevertheless."""
+        return self.hung and self.error_reason is ErrorReason.OTHER
+
+    @property
     def runs_default_conf(self) -> bool:
         """True if corosync runs alone on loopback, as it does after the installation of Debian's package."""
         address = self.settings.get("nodelist.node.0.ring0_addr")

@@ -61,9 +61,13 @@ tick() {
 }
 
 # Print the selected log lines with the prefix "log:". Those of Pacemaker's controller only signal that it is working.
+# journalctl is started again if it exits.
 read_log() {
-    corosync_journal journalctl -q -f -n 0 -o cat _SYSTEMD_UNIT=pacemaker.service + 2>/dev/null |
-        select_log -e ': State transition ' -e ': Initiating ' -e ': Result of ' --line-buffered -H --label=log
+    while :; do
+        corosync_journal journalctl -q -f -n 0 -o cat _SYSTEMD_UNIT=pacemaker.service + 2>/dev/null |
+            select_log -e ': State transition ' -e ': Initiating ' -e ': Result of ' --line-buffered -H --label=log
+        pause "$((beat * rest))"
+    done
 }
 
 # line_buffered TOOL...: replace this shell with a tool that prints each line immediately. The stdbuf of uutils 0.8 leaves

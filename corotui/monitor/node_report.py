@@ -94,6 +94,18 @@ class NodeReport:
         )
         return next((node_id for node_id in reported if isinstance(node_id, int)), None)
 
+    @property
+    def has_result(self) -> bool:
+        """True if the daemon has answered at least one tool."""
+        return bool(self.cmap) or self.quorum is not None or self.status is not None
+
+    @property
+    def is_rejected(self) -> bool:
+        """True if the daemon runs and listens, although its tools report that they cannot connect."""
+        if self.has_result or "listening" not in self.sections:
+            return False
+        return _explain_failure(self)[0] is ErrorReason.NOT_RUNNING
+
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
     """Parse a node's script output into a report. Never raises; unparsable output is kept in `sections`."""
@@ -178,7 +190,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     """Return the view of a node that responded. IDs that are not in `names` are looked up in the running nodelist."""
     queries = {name: section for name, section in report.sections.items() if _waits_for_daemon(name, section)}
     hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
-    responded = bool(report.cmap) or report.quorum is not None or report.status is not None
+    responded = report.has_result
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
     addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
     known = {**running_names, **_with_running_ids(names, addresses)}
@@ -200,10 +212,13 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     elif responded or has_only_gaps:
         error = _explain_missing_quorum(report, flags)
         reason = ErrorReason.OTHER if error else None
+    elif report.is_rejected:
+        reason = ErrorReason.OTHER
+        error = _first_answer(report)
     else:
         reason, error = _explain_failure(report)
     # Only a running daemon returns these. The tools of 1.4 also say "try again" without one, but `ask` then skips them.
-    refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE, ErrorReason.BUSY)
+    refuses = report.is_rejected or reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE, ErrorReason.BUSY)
     # Node IDs in 1.4 are not meaningful to users, so its members are shown by address.
     named = {**{member: addresses.get(member, [str(member)])[0] for member in ids}, **known}
     version = _VERSION.search(text_seen(report.sections, "version"))
@@ -213,7 +228,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         taken_at=report.taken_at,
         corosync_version=version[1] if version else "",
         running=responded or bool(hung_tools) or refuses or has_only_gaps,
-        hung=bool(hung_tools) or reason is ErrorReason.BUSY,
+        hung=bool(hung_tools) or reason is ErrorReason.BUSY or report.is_rejected,
         node_id=report.node_id,
         ring_id=quorum.ring_id,
         quorate=quorate,
@@ -392,10 +407,18 @@ def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
         if reason is None:
             return ErrorReason.OTHER, f"corosync's tools failed with error {code}"
         return reason, ERROR_TEXTS[reason]
-    raw = next((section.text for section in outputs if section.text.strip()), "")
-    if _is_daemons_error(raw):
+    answer = _first_answer(report)
+    if _is_daemons_error(answer):
         return ErrorReason.NOT_RUNNING, ERROR_TEXTS[ErrorReason.NOT_RUNNING]
-    return ErrorReason.OTHER, one_line(raw, limit=_MAX_ERROR_LENGTH) or "corosync's tools printed nothing"
+    return ErrorReason.OTHER, answer or "corosync's tools printed nothing"
+
+
+def _first_answer(report: NodeReport) -> str:
+    """Return the output of the first tool that has printed anything, as one line."""
+    for name in OWN_GAPS:
+        if text := report.sections.get(name, MISSING_SECTION).text.strip():
+            return one_line(text, limit=_MAX_ERROR_LENGTH)
+    return ""
 
 
 def _explain_missing_quorum(report: NodeReport, flags: tuple[str, ...]) -> str:

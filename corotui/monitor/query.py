@@ -54,7 +54,14 @@ if [ "$2" != without-links ]; then
     section stats statistics
     [ -n "$links" ] || section cfgtool ask corosync-cfgtool -s
 fi
-section quorumtool ask corosync-quorumtool -s -i
+is_answered=
+quorum_status() { ask corosync-quorumtool -s -i && is_answered=yes; }
+section quorumtool quorum_status
+# The tools print the same error for a stopped daemon and for one that drops their connection. The socket tells these
+# apart, and it does not exist while the daemon starts or exits.
+if [ -z "$is_answered$links" ] && [ -n "$corosync_pids" ] && trying limit 2 grep -q '[@/]cmap' /proc/net/unix; then
+    section listening true
+fi
 ! command -v pacemakerd >/dev/null || section pacemaker true
 if is_proxmox; then
     check_basics 'grep .' 'head -n 1' 'sed -n p' 'tr x y'

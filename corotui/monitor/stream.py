@@ -29,7 +29,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic, has_read
 from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
-from corotui.monitor.node_report import KnetCounters, NodeReport, knet_counters
+from corotui.monitor.node_report import KnetCounters, NodeReport, knet_counters, make_view
 from corotui.monitor.query import fetch_report
 from corotui.monitor.stability.model import NodeLoad
 from corotui.patterns import regex
@@ -44,6 +44,8 @@ SAMPLE: Final = 12
 """Seconds between two samples of the statistics. With 16 nodes, a sample costs each node about 0.05 s of CPU."""
 LEASE: Final = 120
 """Seconds without a keepalive after which the monitoring script exits. sshd may not notice a network failure."""
+REFRESH: Final = 60
+"""Seconds after which a report is fetched again without a signal. A follower on the node can end or miss a change."""
 _FOLLOWED_KINDS = (LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.PAUSE, LogKind.TOKEN_LATE, LogKind.TOKEN_LOST)
 
 
@@ -75,6 +77,8 @@ async def pushed_reports(
     on_log: Callable[[], None] = lambda: None,
 ) -> AsyncGenerator[NodeReport, None]:
     """Yield the node's report after each change, and repeat the last report on each heartbeat.
+
+    A report is repeated for at most `REFRESH` seconds. One in which a running daemon has failed is not repeated.
 
     `first` is the node's current report. `on_pacemaker` is called whenever Pacemaker is working on the node, and
     `on_log` whenever corosync logs a disturbance.
@@ -111,6 +115,14 @@ def _can_follow(report: NodeReport) -> bool:
     return has_read(report.gaps, Topic.QUORUM, Topic.SETTINGS, Topic.LINKS)
 
 
+def _beats_until_refresh(report: NodeReport) -> int:
+    """A daemon that answers again sends no signal, so a failed query is repeated with the next heartbeat."""
+    view = make_view(report, {})
+    if view.running and view.error:
+        return 1
+    return REFRESH // HEARTBEAT_SECONDS
+
+
 def parse_load(text: str) -> NodeLoad | None:
     """Parse the figures of a "load" line. Never raises."""
     figures = [parse_int(word) for word in text.split()]
@@ -131,6 +143,7 @@ class _NodeStream:
         self._on_pacemaker = on_pacemaker
         self._statistics: dict[str, str] = {}  # statistics that are newer than the report, by key
         self._pings: KnetCounters = {}  # the counters of the last sample
+        self._beats_left: int | None = _beats_until_refresh(report)  # None during a query
         self._changed = asyncio.Event()
         self._updated = asyncio.Event()
         self._has_news = False  # whether more than heartbeats and samples have arrived since the last report
@@ -153,14 +166,16 @@ class _NodeStream:
         return replace(self._report, taken_at=time.time(), stats={**stats, **known}, is_routine=is_routine)
 
     async def fetch_on_change(self, shell: Shell) -> None:
-        """Fetch the node's report each time the node signals a change."""
+        """Fetch the node's report each time the node signals a change, or the report expires."""
         try:
             while True:
                 await self._changed.wait()
                 await asyncio.sleep(_DEBOUNCE)
                 self._changed.clear()
-                self._statistics.clear()
+                self._beats_left = None
+                self._forget_statistics()
                 report = await fetch_report(shell, Purpose.POLL)
+                self._beats_left = _beats_until_refresh(report)
                 previous = self._report
                 self._report = replace(
                     report,
@@ -173,6 +188,18 @@ class _NodeStream:
                 self._updated.set()
         except Exception as error:  # `next_report` raises it
             self._finish(error)
+
+    def _forget_statistics(self) -> None:
+        """A report has no packet loss, so the last one stays unless something has changed."""
+        losses = {key: value for key, value in self._statistics.items() if key.endswith(".loss")}
+        self._statistics = {} if self._report.is_outdated else losses
+
+    def _count_beat(self) -> None:
+        if self._beats_left is None:
+            return
+        self._beats_left -= 1
+        if self._beats_left <= 0:
+            self._changed.set()
 
     async def listen(self, session: LineSession) -> None:
         """Read the output of the node's monitoring script until the session ends, and send keepalives."""
@@ -217,7 +244,9 @@ class _NodeStream:
             self._report = replace(self._report, clock_jump=(time.time(), float(number)))
         else:
             self._count_losses()
-        if word != "beat":
+        if word == "beat":
+            self._count_beat()
+        else:
             self._has_news = True
         self._updated.set()
 
