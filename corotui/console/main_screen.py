@@ -35,6 +35,7 @@ from corotui.console.navigation import (
     screen_order,
     screens_by_command,
 )
+from corotui.console.notice import Notice
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
@@ -119,6 +120,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.message_bar = MessageBar()
         """The message area above the activity log."""
         self._error = ("", 0.0)  # with the time at which it appeared
+        self._notice: Notice | None = None
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
         self._tabs = TabLine()
@@ -267,7 +269,8 @@ class MainScreen(ConsolePart, Screen[None]):
         self.app.call_after_refresh(run)
 
     def show_message(self, text: str) -> None:
-        """Show a message until the next key press. An empty text clears the message."""
+        """Show a message until the next key press or a new problem. An empty text clears the message."""
+        self._notice = Notice(text, self.console.state.ring, self.style_context.now()) if text else None
         self.message_bar.message = text
 
     def use_theme(self, name: str) -> None:
@@ -340,6 +343,8 @@ class MainScreen(ConsolePart, Screen[None]):
         self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
+        if self._notice is not None:
+            self.message_bar.message = self._notice.current_text(state.ring, context.now)
         self.pane.update_content()
         self._header.show(self._render_header(context))
         has_own_log = self.pane.row_list.follows
@@ -432,7 +437,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def on_key(self, event: events.Key) -> None:
         if not self._command_input.has_focus_within:
-            self.message_bar.message = ""
+            self.show_message("")
             self._keymap_notice.failure = ""
             pane_key = default_key(event.key, self._chosen_pane_keys)
             global_key = default_key(event.key, self._chosen_global_keys)
@@ -442,7 +447,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def action_click_key(self, key: str) -> None:
         """Run the action of a key that was clicked in the footer."""
-        self.message_bar.message = ""
+        self.show_message("")
         self._press(key, key)
 
     def action_click_tab(self, key: str) -> None:

@@ -320,6 +320,8 @@ class WorkflowState:
     """The progress of the running work, or of the last work that ended."""
     ring: Ring | None = None
     """The last observed cluster state; None until the nodes are queried."""
+    was_formed: bool = False
+    """Keeps `is_formed` true after the nodes have stopped."""
     review: Review | None = None
     """The latest resilience review, or None if there has been none."""
     power: PowerCheck | None = None
@@ -436,6 +438,8 @@ class WorkflowState:
         """True if the nodes were seen to form a cluster. The package's default configuration forms none."""
         if self.ring is None or self.conf is None:
             return False
+        if self.was_formed:
+            return True
         if self.ring.expected_count == 1:
             return self.ring.healthy
         return any(len(view.members) > 1 for view in self.ring.nodes)

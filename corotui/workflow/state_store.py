@@ -60,7 +60,7 @@ class StateStore:
     def update(self, **changes: Unpack[StateChanges]) -> None:
         """Replace fields of the state, recompute the step statuses, and notify all subscribers."""
         changed = replace(self.state, **changes)
-        self._state = replace(changed, steps=step_statuses(changed))
+        self._state = replace(changed, steps=step_statuses(changed), was_formed=changed.is_formed)
         for subscriber in tuple(self._subscribers):
             self._notify(subscriber, partial(subscriber[0], self._state))
 
