@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_count, format_list
@@ -39,7 +39,7 @@ def forced_quorum_findings(members: Sequence[NodeView], missing: Sequence[str]) 
         why="The missing nodes could form a second partition with quorum. A restart of corosync reverts the change.",
         evidence=tuple(changes),
         remedies=(Remedy("bring the missing nodes back", manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
     return [finding]
 

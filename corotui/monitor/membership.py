@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import (
     MEMBER_MISSING,
@@ -133,7 +133,11 @@ def _with_peer_quorum(view: NodeView, views: Sequence[NodeView]) -> NodeView:
 
 
 def _has_unread_quorum(views: Sequence[NodeView], names: Sequence[str]) -> bool:
-    return any(view.name in names and not view.is_quorum_known for view in views)
+    return any(view.name in names and _is_quorum_unread(view) for view in views)
+
+
+def _is_quorum_unread(view: NodeView) -> bool:
+    return view.drops_connections or not view.is_quorum_known
 
 
 def _as_unchecked(view: NodeView, expected: ExpectedRing) -> NodeView:
@@ -175,7 +179,7 @@ def _note_unchecked(views: Sequence[NodeView], unchecked: Sequence[str]) -> list
         why="The settings and logs of a node without SSH access, and the links between such nodes, were not checked. "
         "To check them, run corotui on each node.",
         evidence=tuple(Evidence(view.error, view.name, "ssh") for view in views if view.name in unchecked)[:3],
-        basis=UNAUDITED,
+        basis=SEEN,
     )
     return [note]
 
@@ -238,7 +242,7 @@ def unreachable_majority(views: Sequence[NodeView], responding: Sequence[NodeVie
     quorum, nor can stopped or hung nodes. All other nodes are assumed to have the most votes possible.
     """
     members = {name for view in responding for name in (view.name, *view.members)}
-    unheard = [view for view in views if view.name not in members and not view.hung]
+    unheard = [view for view in views if view.name not in members and (view.drops_connections or not view.hung)]
     unheard = [view for view in unheard if view.running or not view.reachable]
     known = len(views) - len(unheard)
     for view in responding:
@@ -250,7 +254,7 @@ def unreachable_majority(views: Sequence[NodeView], responding: Sequence[NodeVie
         if not is_possible:
             return ()
     # A running node whose tool has failed may have quorum alone, with two_node or a quorum device.
-    if not responding and 2 * len(unheard) <= len(views) and all(view.is_quorum_known for view in unheard):
+    if not responding and 2 * len(unheard) <= len(views) and not any(map(_is_quorum_unread, unheard)):
         return ()
     return tuple(view.name for view in unheard)
 
@@ -289,14 +293,20 @@ def is_member_for_others(name: str, views: Iterable[NodeView]) -> bool:
 
 
 def _without_answer(view: NodeView, views: Sequence[NodeView]) -> Finding:
+    is_member = is_member_for_others(view.name, views)
     what = f"corosync on {view.name} is running, but one of its tools did not answer within 5 s."
+    why = ""
+    basis = SEEN
+    if view.drops_connections:
+        what = f"corosync on {view.name} is running, but its tools cannot connect to it."
+        why = "The other nodes still count it as a member." if is_member else ""
+    elif is_member:
+        why = "The other nodes still count it as a member, so it may only be slow."
+        basis = inferred(
+            f"Run `timeout 20 corosync-quorumtool -s` on {view.name}. If it answers, corosync is not hung."
+        )
     evidence = (Evidence(view.error, view.name),) if view.error else ()
-    finding = Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence, basis=UNAUDITED)
-    if not is_member_for_others(view.name, views):
-        return finding
-    return replace(
-        finding, why="The other nodes still count it as a member, so it may only be slow.", basis=unaudited(False)
-    )
+    return Finding(Severity.ERROR, "daemon-hung", what, node=view.name, why=why, evidence=evidence, basis=basis)
 
 
 def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked: Sequence[str] = ()) -> list[Finding]:
@@ -311,7 +321,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
             findings.append(sudo_refusal(view))
         elif view.is_connecting:
             what = f"Waiting for the login or your answer for {view.name}."
-            findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name, basis=UNAUDITED))
+            findings.append(Finding(Severity.WARNING, NODE_UNREACHABLE, what, node=view.name, basis=SEEN))
         elif not view.reachable:
             findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
@@ -334,7 +344,7 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str], unchecked:
                     f"Part of the output from {view.name} could not be parsed.",
                     node=view.name,
                     evidence=(Evidence(view.error, view.name, "corosync-quorumtool -s"),),
-                    basis=unaudited(False),
+                    basis=inferred(f"Run `corosync-quorumtool -s` on {view.name}, and read its output."),
                 )
             )
     return findings
@@ -367,7 +377,7 @@ def _without_access(name: str) -> Finding:
         node=name,
         why="corosync accepts connections only from root and from users with a uidgid entry.",
         remedies=(Remedy(f"give the SSH user access to corosync on {name}", node=name, manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -409,7 +419,7 @@ def membership_findings(
             node=name,
             why="The node counts toward quorum, but corotui does not manage it.",
             evidence=(_partition_evidence(reference),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
         for name in sorted(set(reference.members) - set(expected))
     ]
@@ -419,10 +429,11 @@ def membership_findings(
             Finding(
                 Severity.WARNING,
                 VIEWS_DISAGREE,
-                "The nodes disagree about the membership. This is normal for a few seconds after a change. If "
-                "it persists, packets are getting through in one direction only.",
+                "The nodes disagree about the membership.",
+                why="This is normal for a few seconds after a change. If it persists, packets may be getting through "
+                "in one direction only.",
                 evidence=tuple(_partition_evidence(part) for part in (reference, *others)),
-                basis=unaudited(False),
+                basis=inferred("Run `corotui status` again in 10 s. It is a fault if the nodes still disagree."),
             )
         )
     return findings
@@ -441,10 +452,11 @@ def _without_quorum(
         if _has_unread_quorum(views, unheard):
             what = f"Quorum is unknown, because it was not read on {joined(unheard)}."
             manual = "Run `corosync-quorumtool -s` there as root to see the reason."
-            repair = Remedy(f"repair corosync-quorumtool on {unheard[0]}", unheard[0], manual=manual)
-            return Finding(
-                Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, remedies=(repair,), basis=unaudited(False)
+            basis = inferred(
+                f"Run `corosync-quorumtool -s` on {unheard[0]} as root. If it answers, it shows the quorum."
             )
+            repair = Remedy(f"repair corosync-quorumtool on {unheard[0]}", unheard[0], manual=manual)
+            return Finding(Severity.ERROR, QUORUM_UNKNOWN, what, evidence=evidence, remedies=(repair,), basis=basis)
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,
@@ -455,14 +467,14 @@ def _without_quorum(
             ),
             evidence=evidence,
             remedies=(Remedy(f"start {joined(unheard)}", manual=manual), *forced),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     needed = next(
         (f", {format_count(view.quorum, 'vote')} needed" for view in responding_views(views) if view.quorum), ""
     )
     seen = f"{len(parts[0].members)} of {len(expected)} nodes{needed}"
     what = f"The cluster has no quorum ({seen})."
-    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence, remedies=forced, basis=UNAUDITED)
+    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence, remedies=forced, basis=REPORTED)
 
 
 def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:
@@ -502,7 +514,7 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
             f"The cluster has {first}.{culprits}",
             why="Quorum is calculated from the vote counts in the running daemons, not from corosync.conf.",
             evidence=tuple(Evidence(text, ", ".join(names), "corosync-quorumtool -s") for text, names in wrong.items()),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     ]
 
@@ -533,7 +545,7 @@ def device_findings(
                 "is missing."
             ),
             evidence=tuple(Evidence(_describe_device(view), view.name, "corosync-quorumtool -s") for view in silent),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     ]
 
@@ -551,7 +563,7 @@ def _unchecked_without_vote(members: Sequence[NodeView], unchecked: Sequence[str
                 peers[0],
                 why=f"The cluster tolerates fewer failures than intended. Run `corotui doctor` on {peers[0]}.",
                 evidence=(Evidence(f"no vote for {names}", view.name, "corosync-quorumtool -s"),),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
             return [finding]
     return []
@@ -577,20 +589,21 @@ def _separate_rings(parts: tuple[Partition, ...]) -> Finding:
             f"The nodes form {len(parts)} separate clusters: {sides}.",
             why="The configuration of each cluster lists only its own nodes.",
             evidence=evidence,
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     return Finding(
         Severity.ERROR,
         SPLIT_BRAIN,
         f"{len(parts)} partitions have quorum simultaneously: {sides}. All of them may be writing data.",
-        why="Each partition runs services independently, so their data will diverge.",
+        why="Each partition can run services independently, and their data then diverges.",
         evidence=evidence,
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
 def _error(code: str, node: str, what: str) -> Finding:
-    return Finding(Severity.ERROR, code, what.rstrip(".") + ".", node=node, basis=UNAUDITED)
+    basis = REPORTED if code == MEMBER_MISSING else SEEN
+    return Finding(Severity.ERROR, code, what.rstrip(".") + ".", node=node, basis=basis)
 
 
 def _partition_evidence(part: Partition) -> Evidence:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part, subjects_on
@@ -15,9 +15,7 @@ OF_RESOURCES = frozenset({Part.RESOURCE, Part.REDUNDANCY, Part.SERVICE})
 
 def recorded_finding(code: str, nodes: Sequence[str] = (), links: tuple[int, ...] = ()) -> Finding:
     """Return an error of which only the code and the nodes were recorded, so that the assessment can compare it."""
-    return Finding(
-        Severity.ERROR, code, "", about=subjects_on(nodes or ("",), part_of(code)), links=links, basis=UNAUDITED
-    )
+    return Finding(Severity.ERROR, code, "", about=subjects_on(nodes or ("",), part_of(code)), links=links, basis=SEEN)
 
 
 def affected_nodes(finding: Finding) -> set[str]:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import TypeVar
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import MAX_NAMES, format_list
@@ -118,7 +118,7 @@ class OutsideChanges:
             CHANGED_ON_NODES,
             f"{self.sentence} Run `corotui pull` to import the change.",
             place="corosync.conf",
-            why="Another tool, such as pcs, crmsh or pvecm, changed the cluster. The cluster directory is out of date.",
+            why="This directory is out of date. The change can come from pcs, crmsh, pvecm or another directory.",
             evidence=(
                 *(Evidence(f"the members no longer list {entry.label}", None, source) for entry in self.removed),
                 *(Evidence(f"the members now list {entry.label}", None, source) for entry in self.added),
@@ -129,7 +129,7 @@ class OutsideChanges:
                     manual="Run `corotui pull`. In the console, press g in the Rollout step.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.dataclass_json import decode, encode, load_untrusted, raise_if_unbounded
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.text import lines_of, one_line, parse_int
@@ -116,4 +116,4 @@ def damage_findings(nodes: Iterable[KnownChanges | None]) -> list[Finding]:
         return []
     what = "The nodes' record of changes is damaged, so an unfinished change of another directory would not be seen."
     why = "Run `corotui recover` in each cluster directory. The next change writes a new record."
-    return [Finding(Severity.WARNING, "change-record-damaged", what, why=why, basis=UNAUDITED)]
+    return [Finding(Severity.WARNING, "change-record-damaged", what, why=why, basis=SEEN)]

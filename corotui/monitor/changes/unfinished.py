@@ -7,7 +7,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity
@@ -128,7 +128,7 @@ class UnfinishedChange:
         if self.is_running:
             why = "Nodes and daemons may be down as a part of the change."
             return Finding(
-                Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why, basis=UNAUDITED
+                Severity.INFO, CHANGE_RUNNING, f"{subject} is still running. {self.details}", why=why, basis=SEEN
             )
         needed = "a recovery from its own directory" if self.needs_directory else "`corotui recover`"
         what = f"{subject} is unfinished and needs {needed}. {self.details}"
@@ -137,7 +137,7 @@ class UnfinishedChange:
             why = "One node may be out of service. Until then, only starts and everyday actions are possible."
         elif self.allows_cleanup:
             why = "Until then, only `corotui cleanup` is possible."
-        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(self.recovery,), basis=UNAUDITED)
+        return Finding(Severity.WARNING, CHANGE_INTERRUPTED, what, why=why, remedies=(self.recovery,), basis=SEEN)
 
     def to_json(self) -> dict[str, object]:
         """Return the change as a JSON object."""

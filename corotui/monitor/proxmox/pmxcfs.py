@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, by_severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
@@ -122,41 +122,39 @@ def _only(names: Sequence[str]) -> str | None:
 
 def _daemon_findings(states: Mapping[str, Pmxcfs]) -> Iterator[Finding]:
     for name in _nodes_in(states, PmxcfsState.STOPPED):
-        yield _stopped(name, Evidence(states[name].error or "/etc/pve is not mounted", name))
+        what = f"pmxcfs is not running on {name}, so /etc/pve is unavailable there."
+        yield _stopped(name, what, Evidence(states[name].error or "/etc/pve is not mounted", name), SEEN)
     for name in _nodes_in(states, PmxcfsState.FAILED):
         what = f"/etc/pve on {name} no longer receives updates, because pmxcfs had an internal error."
         why = (
             "A full or failing disk under /var/lib/pve-cluster is the usual cause. Check `journalctl -u pve-cluster` "
             f"on {name}, then run `systemctl restart pve-cluster` there."
         )
-        yield Finding(Severity.ERROR, OUT_OF_SYNC, what, node=name, why=why, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, OUT_OF_SYNC, what, node=name, why=why, basis=REPORTED)
     for name in _nodes_in(states, PmxcfsState.LOCAL):
         what = f"pmxcfs on {name} is running in local mode, so its changes to /etc/pve are not replicated."
         why = (
             f"End the process `pmxcfs -l` on {name}, then run `systemctl start pve-cluster` there. Copy any changed "
             "files first, because the synchronization can overwrite them."
         )
-        yield Finding(Severity.ERROR, LOCAL_MODE, what, node=name, why=why, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, LOCAL_MODE, what, node=name, why=why, basis=SEEN)
     if names := _nodes_in(states, PmxcfsState.STANDALONE):
         what = f"Proxmox VE on {joined(names)} is not part of a cluster: /etc/pve has no corosync.conf."
         why = "Only `pvecm create` and `pvecm add` make a node part of a Proxmox VE cluster."
-        yield Finding(Severity.WARNING, STANDALONE, what, node=_only(names), why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, STANDALONE, what, node=_only(names), why=why, basis=SEEN)
     if names := _nodes_in(states, PmxcfsState.UNKNOWN):
         what = f"The state of /etc/pve on {joined(names)} is unknown, because it could not be read."
         evidence = tuple(Evidence(states[name].error, name) for name in names if states[name].error)
         why = "To read /etc/pve, corotui needs root privileges and working programs such as head."
-        yield Finding(
-            Severity.WARNING, UNREADABLE, what, node=_only(names), why=why, evidence=evidence, basis=UNAUDITED
-        )
+        yield Finding(Severity.WARNING, UNREADABLE, what, node=_only(names), why=why, evidence=evidence, basis=SEEN)
 
 
-def _stopped(name: str, evidence: Evidence) -> Finding:
+def _stopped(name: str, what: str, evidence: Evidence, basis: Basis) -> Finding:
     why = (
         f"Guests on {name} cannot be started or managed. {_KEYS_IN_PVE} Run `systemctl start pve-cluster` on {name}, "
         f"from its console if necessary. {_NAME_HINT}"
     )
-    what = f"pmxcfs is not running on {name}, so /etc/pve is unavailable there."
-    return Finding(Severity.ERROR, STOPPED, what, node=name, why=why, evidence=(evidence,), basis=UNAUDITED)
+    return Finding(Severity.ERROR, STOPPED, what, node=name, why=why, evidence=(evidence,), basis=basis)
 
 
 def _hang_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> Iterator[Finding]:
@@ -175,7 +173,7 @@ def _hang_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> I
             what = f"pmxcfs on {name} is not responding, and writes to /etc/pve hang on {joined(blocked)}."
         why = f"{effect} Do not restart corosync. Run `systemctl restart pve-cluster` on {name}."
         evidence = (Evidence("reading /etc/pve timed out", name), *waiting)
-        yield Finding(Severity.ERROR, FROZEN, what, node=name, why=why, evidence=evidence, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, FROZEN, what, node=name, why=why, evidence=evidence, basis=SEEN)
     if blocked and not frozen:
         suspects = [view.name for view in views if not view.reachable and view.name in states[blocked[0]].online]
         advice = "Check the corosync links for packet loss, and the disk under /var/lib/pve-cluster on each node."
@@ -183,11 +181,11 @@ def _hang_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> I
             advice = f"Run `systemctl restart pve-cluster` on the console of {joined(suspects)}, which is unreachable."
         what = f"Writes to /etc/pve hang on {joined(blocked)}, because pmxcfs is waiting for another node."
         why = f"With HA, nodes that cannot write for 60 s are reset by their watchdog. {advice}"
-        yield Finding(Severity.ERROR, BLOCKED, what, node=_only(suspects), why=why, evidence=waiting, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, BLOCKED, what, node=_only(suspects), why=why, evidence=waiting, basis=REPORTED)
     if names := _nodes_in(states, PmxcfsState.SYNCING):
         what = f"pmxcfs on {joined(names)} is synchronizing."
         why = "This is normal for a few seconds after a membership change. Writes to /etc/pve wait or fail meanwhile."
-        yield Finding(Severity.INFO, SYNCING, what, node=_only(names), why=why, basis=UNAUDITED)
+        yield Finding(Severity.INFO, SYNCING, what, node=_only(names), why=why, basis=REPORTED)
 
 
 def _read_only_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> Iterator[Finding]:
@@ -196,13 +194,13 @@ def _read_only_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView])
     for name in read_only:
         if name in quorate:
             what = f"/etc/pve is read-only on {name} although corosync has quorum there."
-            why = f"pmxcfs is not connected to corosync. Run `systemctl restart pve-cluster` on {name}."
+            why = f"pmxcfs has probably lost its connection to corosync. Run `systemctl restart pve-cluster` on {name}."
             evidence = (Evidence("pmxcfs reports no quorum", name, _MEMBERS),)
-            yield Finding(Severity.ERROR, OUT_OF_SYNC, what, node=name, why=why, evidence=evidence, basis=UNAUDITED)
+            yield Finding(Severity.ERROR, OUT_OF_SYNC, what, node=name, why=why, evidence=evidence, basis=REPORTED)
     if names := [name for name in read_only if name not in quorate]:
         what = f"/etc/pve is read-only on {joined(names)}."
         why = "Without quorum, running guests continue unless HA resets the node, but none can be started or changed."
-        yield Finding(Severity.WARNING, READ_ONLY, what, node=_only(names), why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, READ_ONLY, what, node=_only(names), why=why, basis=REPORTED)
 
 
 def shared_version(views: Sequence[NodeView]) -> int | None:
@@ -241,7 +239,7 @@ def _conf_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView]) -> I
     edited = edited_nodes(views)
     why = f"{describe_local_edit(edited) if edited else EDIT_IS_LOST} Run `corotui doctor` for the fix."
     evidence = tuple(Evidence(_describe_versions(states[name]), name) for name in names)
-    yield Finding(Severity.ERROR, CONF_DIFFERS, what, node=_only(names), why=why, evidence=evidence, basis=UNAUDITED)
+    yield Finding(Severity.ERROR, CONF_DIFFERS, what, node=_only(names), why=why, evidence=evidence, basis=SEEN)
 
 
 def _describe_versions(pmxcfs: Pmxcfs) -> str:
@@ -260,11 +258,12 @@ def _unreachable_findings(states: Mapping[str, Pmxcfs], views: Sequence[NodeView
         seen_by = [peer.name for peer in witnesses if view.name in peer.members]
         if seen_by and all(view.name in states[peer].offline for peer in seen_by):
             text = f"{view.name} is a corosync member, but its pmxcfs is offline"
-            yield _stopped(view.name, Evidence(text, seen_by[0], _MEMBERS))
+            what = f"The other nodes report that pmxcfs on {view.name} is offline."
+            yield _stopped(view.name, what, Evidence(text, seen_by[0], _MEMBERS), REPORTED)
         elif view.login_failed and not _nodes_in(states, PmxcfsState.BLOCKED):  # that finding names the node
             suspects.append(view.name)
     if suspects:
         what = f"The login on {joined(suspects)} may have failed because pmxcfs is stopped or frozen there."
-        why = f"{_KEYS_IN_PVE} Run `timeout 5 ls /etc/pve` on the node's console. If it fails or lists nothing, run "
-        why += f"`systemctl restart pve-cluster`. {_NAME_HINT}"
-        yield Finding(Severity.WARNING, LOGIN_FAILED, what, node=_only(suspects), why=why, basis=unaudited(False))
+        why = f"{_KEYS_IN_PVE} If that is the cause, run `systemctl restart pve-cluster`. {_NAME_HINT}"
+        test = f"Run `timeout 5 ls /etc/pve` on the console of {suspects[0]}. A failure or an empty list confirms it."
+        yield Finding(Severity.WARNING, LOGIN_FAILED, what, node=_only(suspects), why=why, basis=inferred(test))

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred, second_hand
 from corotui.cluster.commands import ServiceManager, command, quote, restore_labels
 from corotui.cluster.finding import NODE_UNREACHABLE, SETTLING, CopyAuthkey, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_age, format_clock, format_list
@@ -25,6 +25,7 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.errors import UNRESPONSIVE_ADVICE
 from corotui.monitor.membership import is_member_for_others, sudo_refusal
+from corotui.monitor.model import ErrorReason
 from corotui.monitor.pacemaker_checks.codes import STOPPED as PACEMAKER_STOPPED
 from corotui.patterns import regex
 from corotui.setup.network.names import correct_names_remedy
@@ -38,6 +39,7 @@ from corotui.stack.messages.start_reasons import Reason, match_reason
 SLOW_NODE = "node-slow"
 """Finding code reported when commands on a node time out, whether or not they belong to corosync."""
 _MAX_UNIT_WAIT = 150  # seconds; systemd-networkd-wait-online gives up after 120 s, and most other units after 90 s
+_MAX_REJECTION_AGE = 60  # seconds
 _NO_PROCESS = "no corosync process is running as root"
 _PROCESS_STATES = {
     "T": "stopped by a signal",
@@ -97,7 +99,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             working = format_list([str(number) for number in sorted(up)])
             evidence.append(Evidence(f"link {lost} to {node.name} is down, link {working} is up", seen_by, STATS))
             why = (
-                f"The interface or network of link {lost} is down, and SSH uses the same network. "
+                f"Link {lost} is down too, and SSH may use the same network. "
                 f"Log in from another node, using the address of {node.name} on link {working}."
             )
     else:
@@ -118,7 +120,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         evidence=tuple(evidence),
         remedies=(Remedy(f"restore SSH access to {node.name}", node.name, privileged=False, manual=manual),),
         about=access if is_running else (),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -127,16 +129,19 @@ def not_installed(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     if node.view.corosync_version or node.facts.corosync.path or not node.has_complete_facts:
         return
     evidence = [Evidence("the corosync executable was not found", node.name, "command -v corosync")]
+    what = f"corosync is not installed on {node.name}."
     if node.unit.load == "not-found":
         evidence.append(Evidence("corosync.service does not exist", node.name, "systemctl show corosync"))
+    elif node.unit.load == "loaded":  # the unit may start a build outside the PATH
+        what = f"The corosync program was not found on {node.name}, although its service exists."
     manual = "Run `corotui apply`, or use the Software screen in the console."
     yield Finding(
         Severity.ERROR,
         "not-installed",
-        f"corosync is not installed on {node.name}.",
+        what,
         evidence=tuple(evidence),
         remedies=(Remedy(f"install corosync on {node.name}", node.name, manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -149,7 +154,12 @@ def service_in_transition(context: DiagnosisContext, node: NodeEvidence) -> Iter
     what = f"corosync on {node.name} is {activity}."
     evidence = (Evidence(_describe_unit(node), node.name, "systemctl show corosync"),)
     about = (Subject(Part.NODE if node.is_waiting else Part.COROSYNC, node.name),)
-    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, basis=unaudited(False), about=about)
+    yield Finding(Severity.ERROR, SETTLING, what, evidence=evidence, basis=_in_transition(node), about=about)
+
+
+def _in_transition(node: NodeEvidence) -> Basis:
+    """Return the basis of a state that may end in a moment. An uncertain finding causes a second sample."""
+    return inferred(f"Run `systemctl status corosync` on {node.name} in 10 s. It is a fault if nothing has changed.")
 
 
 def _waiting_for_unit(node: NodeEvidence) -> Finding:
@@ -167,7 +177,7 @@ def _waiting_for_unit(node: NodeEvidence) -> Finding:
         why="systemd starts corosync only after this unit.",
         evidence=(Evidence(f"the start job of {unit} is still running", node.name, "systemctl list-jobs"),),
         remedies=(Remedy(f"check {unit} on {node.name}", node.name, manual=manual),),
-        basis=unaudited(is_blocked),
+        basis=REPORTED if is_blocked else _in_transition(node),
         about=(Subject(Part.NODE, node.name),),
     )
 
@@ -178,6 +188,8 @@ def _is_slow(context: DiagnosisContext, node: NodeEvidence) -> bool:
     This applies if other commands also timed out, if a tool timed out in the middle of its output, or if another node
     reports this node as a member.
     """
+    if node.view.drops_connections:
+        return False
     output = node.report.sections.get("cmap", MISSING_SECTION) if node.report is not None else MISSING_SECTION
     is_member = is_member_for_others(node.name, (other.view for other in context.nodes))
     is_partial = output.timed_out and bool(output.text)
@@ -195,46 +207,74 @@ def too_slow(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]
             Severity.ERROR if context.ring.members and context.is_outside_ring(node.name) else Severity.WARNING,
             SLOW_NODE,
             f"Commands on {node.name} time out, so the state of corosync is unknown.",
-            why="The machine is overloaded, or one of its disks is not responding.",
+            why="The machine may be overloaded, or one of its disks may not be responding.",
             evidence=tuple(Evidence(text, node.name, "ssh") for text in (node.hung or (node.view.error,))),
             remedies=(Remedy(f"investigate the load on {node.name}", node.name, manual=manual),),
-            basis=unaudited(False),
+            basis=inferred(f"Run `top` on {node.name}. A high load or I/O wait confirms that the whole node is slow."),
         )
 
 
 def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`descriptors-used-up`: corosync is running but rejects all clients because it has no free file descriptors."""
+    """`descriptors-used-up`: corosync is running but rejects new clients because it has no free file descriptors."""
     lines = [line for line in without_ended(node.journal) if matches_entry(line, "descriptors-used-up")]
-    if lines:
-        since = format_clock(logged_at(lines[0]) - node.clock_offset)
-        yield Finding(
-            Severity.ERROR,
-            "descriptors-used-up",
-            f"corosync on {node.name} has run out of file descriptors and rejects all clients.",
-            why="A client is leaking connections, or the service's limit on open files is too low.",
-            evidence=(
-                Evidence(lines[-1], node.name, "journal"),
-                Evidence(f"logged at least {len(lines)} times since {since}", node.name, "journal"),
-            ),
-            remedies=(remedies.start(context, node, f"restart corosync on {node.name}"),),
-            breaks=(Subject(Part.LOAD, node.name),),
-            basis=UNAUDITED,
+    if not lines or node.is_frozen:
+        return
+    basis = REPORTED
+    # corosync logs each rejection, so the doctor's own queries leave a new line. It does not always log the recovery.
+    if node.now - logged_at(lines[-1]) > _MAX_REJECTION_AGE:
+        basis = second_hand(
+            f"On {node.name}, compare `ls /proc/$(pidof corosync)/fd | wc -l` with the open files in "
+            "`cat /proc/$(pidof corosync)/limits`. It is confirmed if they are nearly equal."
         )
+    since = format_clock(logged_at(lines[0]) - node.clock_offset)
+    restart = remedies.start(context, node, f"restart corosync on {node.name}")
+    # A daemon that rejects its clients at once still works as a member, and a restart would interrupt it.
+    fixes = (_free_descriptors(node), restart) if node.view.drops_connections else (restart,)
+    yield Finding(
+        Severity.ERROR,
+        "descriptors-used-up",
+        f"corosync on {node.name} is running, but has run out of file descriptors and rejects new clients.",
+        why="A client may be leaking connections, or the service's limit on open files may be too low.",
+        evidence=(
+            Evidence(lines[-1], node.name, "journal"),
+            Evidence(f"logged at least {len(lines)} times since {since}", node.name, "journal"),
+        ),
+        remedies=fixes,
+        breaks=(Subject(Part.LOAD, node.name),),
+        basis=basis,
+    )
+
+
+def _free_descriptors(node: NodeEvidence) -> Remedy:
+    manual = (
+        f"On {node.name}, `ls -d /dev/shm/qb-$(pidof corosync)-*` lists the connections; the second number is the "
+        "client's PID. End the clients that are not needed, or raise the limit with "
+        "`prlimit --pid $(pidof corosync) --nofile=4096:`."
+    )
+    return Remedy(f"free file descriptors of corosync on {node.name}", node.name, manual=manual)
 
 
 def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`daemon-hung`: corosync is running but does not respond, which includes being stuck in totem's gather state."""
     if _is_slow(context, node):
         return
-    evidence = [Evidence("corosync's tools timed out after 5 s", node.name, "timeout 5 corosync-cmapctl")]
-    for process in node.processes:
-        state = _PROCESS_STATES.get(process.state, f"in state {process.state}")
-        evidence.append(Evidence(f"process {process.pid} is {state}", node.name, f"/proc/{process.pid}/status"))
     remedy = remedies.start(context, node, f"restart corosync on {node.name}")
     what = f"corosync on {node.name} is running but does not respond."
     why = "The daemon may be stuck forming a membership (check the MTU), or it may have failed internally."
-    if node.is_frozen:
+    evidence = [Evidence("corosync's tools timed out after 5 s", node.name, "timeout 5 corosync-cmapctl")]
+    if node.view.error_reason is not ErrorReason.TIMEOUT:
+        evidence = [Evidence(node.view.error, node.name, "corosync-cmapctl")]
+    if node.view.drops_connections:
+        what = f"corosync on {node.name} is running, but its tools cannot connect to it."
+        why = ""
+        manual = f"Run `journalctl -u corosync -n 30` on {node.name}. corosync usually logs why it rejects a client."
+        remedy = Remedy(f"find out why corosync on {node.name} rejects clients", node.name, manual=manual)
+    elif node.is_frozen:
         what, why, remedy = _explain_frozen(node)
+    for process in node.processes:
+        state = _PROCESS_STATES.get(process.state, f"in state {process.state}")
+        evidence.append(Evidence(f"process {process.pid} is {state}", node.name, f"/proc/{process.pid}/status"))
+    retry = inferred(f"Run `timeout 20 corosync-quorumtool -s` on {node.name}. If it answers, corosync is not hung.")
     finding = Finding(
         Severity.ERROR,
         "daemon-hung",
@@ -243,19 +283,20 @@ def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        basis=unaudited(bool(node.processes)),
+        basis=SEEN if node.processes else retry,
         breaks=(Subject(Part.QUERIES, node.name),),
     )
     if _do_all_hang(context):
         # The tools block while a membership forms, so a fault of the network is likelier than one in each daemon.
         breaks = (*finding.breaks, Subject(Part.COROSYNC, node.name))
-        finding = replace(finding, basis=unaudited(False), about=(Subject(Part.LINK),), breaks=breaks)
+        finding = replace(finding, basis=retry, about=(Subject(Part.LINK),), breaks=breaks)
     yield finding
 
 
 def _do_all_hang(context: DiagnosisContext) -> bool:
     running = [node for node in context.nodes if node.view.running]
-    return len(running) > 1 and all(node.view.hung and not node.is_frozen for node in running)
+    waiting = [node for node in running if node.view.hung and not node.is_frozen and not node.view.drops_connections]
+    return len(waiting) == len(running) > 1
 
 
 def _explain_frozen(node: NodeEvidence) -> tuple[str, str, Remedy]:
@@ -297,16 +338,16 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         evidence.append(Evidence(logged, node.name, "journal"))
     container = next((process.container for process in unmanaged if process.container), "")
     if container:
-        what = f"The corosync service cannot start on {node.name} because corosync is already running in {container}."
-        why = "That corosync has its own configuration and belongs to another cluster, but holds the lock or the ports."
+        what = f"corosync is running in {container} on {node.name}, and not as the corosync service."
+        why = "That corosync may belong to another cluster. The service cannot start while it holds the lock or ports."
         manual = (
             f"Give {container} its own network namespace and /run directory, or stop it if it is not needed. "
             "Then run `corotui start`."
         )
         remedy = Remedy(f"isolate the two corosync instances on {node.name}", node.name, manual=manual)
     else:
-        what = f"The corosync service cannot start on {node.name} because corosync is running outside the service."
-        why = "If that process exits or the node reboots, the process will not be restarted."
+        what = f"corosync is running outside the service on {node.name}."
+        why = "The service cannot start while that process holds the lock, and does not restart it if it exits."
         title = f"terminate process {pids} and start the service on {node.name}"
         remedy = remedies.start(context, node, title)
         remedy = replace(remedy, manual_commands=(f"kill {pids}", *remedy.manual_commands))
@@ -320,7 +361,7 @@ def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> It
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -334,12 +375,12 @@ def service_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         case "masked":
             code = "corosync-masked"
             what = f"The corosync service is masked on {name} and cannot be started."
-            why = "An operator or an interrupted package installation masked the service."
+            why = "An operator or an interrupted package installation may have masked the service."
             remedy = remedies.start(context, node, f"unmask and start corosync on {name}")
         case "not-found":
             code = "corosync-service-missing"
             what = f"corosync is installed on {name}, but its service does not exist."
-            why = "The unit file was removed, or corosync was built without one."
+            why = "The unit file may have been removed, or corosync was built without one."
             remedy = _reinstall_service(context, node)
         case _:
             code = "corosync-service-refused"
@@ -354,7 +395,7 @@ def service_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         Evidence(_NO_PROCESS, name, "/proc"),
         Evidence(f"the load state of the unit is {load}", name, "systemctl show corosync"),
     )
-    yield Finding(Severity.ERROR, code, what, why=why, evidence=evidence, remedies=(remedy,), basis=UNAUDITED)
+    yield Finding(Severity.ERROR, code, what, why=why, evidence=evidence, remedies=(remedy,), basis=REPORTED)
 
 
 def _reinstall_service(context: DiagnosisContext, node: NodeEvidence) -> Remedy:
@@ -414,7 +455,7 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         why=reason.means if reason else "",
         evidence=tuple(evidence),
         remedies=(remedy,),
-        basis=unaudited(not exited_recently(node)),
+        basis=_in_transition(node) if exited_recently(node) else SEEN,
     )
 
 
@@ -524,6 +565,9 @@ def start_failed(context: DiagnosisContext, node: NodeEvidence, *, reasons: Coll
         evidence.append(Evidence(f"{failure.subject} is {state}", node.name, f"ls -ld {failure.subject}"))
     if failure.code in CONF_REASONS:
         evidence += list_changes(node.name, context.differences.get(node.name, ()))
+    basis = REPORTED
+    if not failure.certain:
+        basis = second_hand(f"Run `{command('corotui', 'start', node.name)}`. The same error confirms the cause.")
     yield Finding(
         Severity.ERROR,
         failure.code,
@@ -532,7 +576,7 @@ def start_failed(context: DiagnosisContext, node: NodeEvidence, *, reasons: Coll
         why=why,
         evidence=tuple(evidence),
         remedies=remedy,
-        basis=unaudited(failure.certain),
+        basis=basis,
         breaks=(Subject(Part.RESTARTS, node.name),),
     )
 
@@ -551,6 +595,18 @@ def _log_directory(node: NodeEvidence, failure: StartFailure) -> str:
     return "" if REDACTED in failure.text else failure.subject.rpartition("/")[0]
 
 
+def _explain_log_failure(
+    context: DiagnosisContext, node: NodeEvidence, failure: StartFailure
+) -> tuple[str, str, tuple[Remedy, ...]]:
+    why = "corosync does not start if it cannot open its log file."
+    path = _log_directory(node, failure)
+    state = node.directories.get(path, "missing")
+    fixes = (_directory_remedy(context, node, path, state),) if path else ()
+    if node.directories.get(path) == "missing":
+        return f"{path} is missing on {node.name}.", why, fixes
+    return f"corosync on {node.name} cannot open its log file: {failure.text}", why, fixes
+
+
 def _explain_failure(
     context: DiagnosisContext, node: NodeEvidence, failure: StartFailure
 ) -> tuple[str, str, tuple[Remedy, ...]]:
@@ -558,9 +614,13 @@ def _explain_failure(
     name = node.name
     match failure.code:
         case start_reasons.AUTHKEY:
-            short = failure.subject.isdigit()
+            what = f"corosync on {name} cannot read its authkey: {failure.text}"
+            if failure.subject.isdigit():
+                what = f"The authkey on {name} is too short."
+            elif node.has_no_authkey and context.reads_authkey(name):
+                what = f"{name} has no authkey."
             return (
-                f"The authkey on {name} is too short." if short else f"{name} has no authkey.",
+                what,
                 "corosync.conf enables encryption, which requires the same authkey on all nodes.",
                 (_key_remedy(context, node),),
             )
@@ -572,17 +632,12 @@ def _explain_failure(
                 _conf_remedy(context, node),
             )
         case start_reasons.LOG:
-            path = _log_directory(node, failure)
-            return (
-                f"{path or 'The log directory'} is missing on {name}.",
-                "corosync does not start if it cannot open its log file.",
-                (_directory_remedy(context, node, path, "missing"),) if path else (),
-            )
+            return _explain_log_failure(context, node, failure)
         case start_reasons.STATE:
             state = node.directories.get(STATE_DIR, "ok")
             problem = "must exist, be writable and have free space" if state == "ok" else f"is {state}"
             return (
-                f"corosync cannot use its state directory on {name}.",
+                f"corosync on {name} could not use its state directory at its last start.",
                 f"{STATE_DIR} {problem}.",
                 (_directory_remedy(context, node, STATE_DIR, state),),
             )
@@ -606,7 +661,7 @@ def _explain_failure(
             )
         case start_reasons.LIBRARY:
             return (
-                f"corosync on {name} cannot load {failure.subject or 'a required library'}.",
+                f"corosync on {name} could not load {failure.subject or 'a required library'}.",
                 "The linker cache may be outdated after a source build, or a crypto plugin package may be missing.",
                 (_library_remedy(context, node, failure.subject),),
             )
@@ -693,7 +748,7 @@ def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterato
         is_full = state == "full"
         if is_full:
             code = "disk-room"
-            effect = "corosync keeps running but cannot write its log"
+            effect = "corosync cannot write there"
             manual = "Delete or move files to free space on the file system."
             remedy = Remedy(f"free disk space in {path} on {node.name}", node.name, manual=manual)
         else:
@@ -709,7 +764,7 @@ def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             remedies=(remedy,),
             breaks=(Subject(Part.WRITABILITY, node.name),) if state == "read-only" else (),
             is_dormant=node.view.running,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -724,10 +779,11 @@ def not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         Severity.WARNING,
         "not-enabled",
         f"corosync is not enabled to start at boot on {node.name}.",
-        why="The service is enabled on most other nodes. After a reboot, this node will not rejoin the cluster.",
+        why="The service is enabled on most other nodes. After a reboot, this node rejoins only if another unit, "
+        "such as Pacemaker's, starts corosync.",
         evidence=(Evidence("the service is disabled", node.name, source),),
         remedies=(Remedy(f"enable corosync on {node.name}", node.name, (manager.enable_command,)),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -743,7 +799,7 @@ def pacemaker_not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iter
             why="The service is enabled on most other nodes. After a reboot, this node will not run resources.",
             evidence=(Evidence("the service is disabled", node.name, "systemctl is-enabled pacemaker"),),
             remedies=(Remedy(f"enable Pacemaker on {node.name}", node.name, commands),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -765,7 +821,7 @@ def no_realtime(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why="Under high load, corosync may miss the token timeout, and the other nodes will declare the node dead.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"enable real-time priority for corosync on {node.name}", node.name, manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -778,5 +834,5 @@ def log_not_read(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             f"A corosync log file on {node.name} was skipped ({line}).",
             place=line.partition(": ")[0],
             why="A log that users other than root can modify is not reliable evidence.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )

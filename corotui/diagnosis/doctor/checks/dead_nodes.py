@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.phrasing import format_list
@@ -100,7 +100,7 @@ def paused_devices(context: DiagnosisContext) -> Iterator[Finding]:
             place=device.name,
             why="The setting stays until its node is back. It does not prevent a fencing with that device.",
             remedies=() if is_needed else (resumption_remedy(view.state, device.name),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import CopyAuthkey, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
@@ -29,12 +29,14 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.commands import RELOAD
 from corotui.monitor.ready import find_need
 from corotui.monitor.running_conf import has_outdated_pings
+from corotui.patterns import regex
 from corotui.stack.messages import last_line
 
 NOT_APPLIED = "conf-not-applied"
 """Finding code reported when the cluster directory's corosync.conf differs from the file on the nodes."""
 SCHED_RR = "system.sched_rr"
 _NAME = "totem.cluster_name"
+_CONF_OPTION = regex(r" -f?c ?(\S+)")
 
 
 def not_configured(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -54,7 +56,7 @@ def not_configured(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fi
             Evidence("the only node address is a loopback address", node.name, "corosync.conf"),
         ),
         remedies=copies or (Remedy("roll out a corosync.conf", consequence=impact, action=RollOut()),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -79,7 +81,7 @@ def not_a_member(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             Evidence(f"{node.name} is not in the nodelist", _list_names(context.reference_nodes), "corosync.conf"),
         ),
         remedies=(Remedy(f"decide whether {node.name} belongs in the cluster", node.name, manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -96,7 +98,7 @@ def nodelist_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         why="corosync keeps its old settings, but will not start again with this file.",
         remedies=(remedies.CORRECT_SHARED_CONF,) if is_shared else remedies.conf_remedies(context, node),
         breaks=(Subject(Part.LOADED_CONF, node.name),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -117,7 +119,7 @@ def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
             evidence=(Evidence(f"{CONF_PATH} is missing", node.name, "stat"),),
             remedies=fixes,
             is_dormant=node.view.running,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -176,16 +178,16 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
     if remedies.is_being_added(context, node):
         what = f"The members' corosync.conf does not list {name}, but the newer file in the cluster directory does."
         return Finding(
-            Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),), basis=UNAUDITED
+            Severity.ERROR, "conf-differs", what, name, CONF_PATH, remedies=(_roll_out_all(context),), basis=SEEN
         )
     if remedies.is_removed(context, node):
         return Finding(
             Severity.ERROR if context.is_outside_ring(name) else Severity.WARNING,
             "conf-differs",
-            f"{name} was removed from the cluster while it was offline.",
+            f"{name} is not in the nodelist on {others}.",
             node=name,
             place=CONF_PATH,
-            why="The node still has the old corosync.conf, which lists it as a member.",
+            why="The node has a different corosync.conf. It may have been removed while it was offline.",
             evidence=(Evidence(f"{name} is not in the nodelist", others, "corosync.conf"),),
             remedies=(
                 Remedy(
@@ -195,7 +197,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
                     "To add the node back, run `corotui member add HOST` afterwards.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     splitting = _splitting_changes(context, name, changes)
     prevents_joining = context.is_outside_ring(name) and bool(splitting)
@@ -229,7 +231,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
         remedies=fixes,
         breaks=(Subject(Part.QDEVICE, name),) if splitting else (),
         is_dormant=not splitting,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -273,7 +275,7 @@ def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingC
         _splitting_changes(context, name, changes) for name, changes in lacking.items()
     )
     first = next(iter(lacking))
-    why = "A configuration change reached only some of the nodes."
+    why = "A configuration change may have reached only some of the nodes."
     if prevents_joining:
         why += " The nodes cannot form one cluster until all of them have the change."
     return Finding(
@@ -289,7 +291,7 @@ def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingC
         ),
         remedies=_roll_out(context),
         breaks=subjects_on(holders, Part.PATH) if prevents_joining else (),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -299,8 +301,8 @@ def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence
     newer = is_older(conf, context.reference_conf or b"", context.release)
     pull = f"`corotui pull --from {context.reference_nodes[0]}`"
     if newer:
-        what = f"corosync.conf on {holders} is newer than the file in the cluster directory."
-        why = "The file was changed on the nodes."
+        what = f"corosync.conf on {holders} has a higher config_version than the file in the cluster directory."
+        why = "The file was probably changed on the nodes."
         manual = f"Run {pull}. Rolling out the older file would revert the changes made on the nodes."
         fixes: tuple[Remedy, ...] = (Remedy("import corosync.conf from the nodes", manual=manual),)
     else:
@@ -320,7 +322,7 @@ def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence
             Evidence(_compare(change, "in the cluster directory"), holders, "corosync.conf") for change in changes
         ),
         remedies=fixes,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -352,14 +354,14 @@ def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
             f"corosync {node.facts.corosync.version} on {node.name} requires encryption, "
             "but the cluster is unencrypted.",
             node=node.name,
-            why="The node cannot communicate with the other nodes, which do not log any error about it.",
+            why="That version cannot communicate with the other nodes, which do not log any error about it.",
             evidence=(
                 Evidence("this build does not support unencrypted clusters", node.name, "corosync -v"),
                 *((Evidence(logged, node.name, "journal"),) if logged else ()),
             ),
             remedies=(Remedy("enable encryption on all nodes", manual=manual),),
             breaks=(*subjects_on((node.name,), Part.CONF, Part.KEY), Subject(Part.RELEASE)),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -394,7 +396,7 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
                     for name in others[:1]
                 ),
                 is_dormant=running,
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -426,7 +428,7 @@ def _authkey_differs(
     why = "Nodes with different keys discard each other's packets."
     if inside:
         # A member has already loaded the correct key, so it needs no restart.
-        why = "corosync is still using the key that it loaded at startup. After a restart the node will be isolated."
+        why = "corosync still uses the key that it has loaded. After a restart, nodes with different keys split."
         remedy = Remedy(title, node.name, action=copy)
     elif needs_conf:
         impact = f"corosync will not be started, because {node.name} also needs the cluster's corosync.conf"
@@ -443,7 +445,7 @@ def _authkey_differs(
         evidence=tuple(evidence),
         remedies=(remedy,),
         is_dormant=inside,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -456,22 +458,44 @@ def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Itera
     if not changes:
         return
     splitting = _splitting_values(context, node) if node.name not in context.explained else []
+    what = f"The running configuration on {node.name} differs from its corosync.conf."
     why = (
         "The settings were changed at runtime, or the file was edited and not reloaded. "
-        "corosync will use the settings in the file after its next restart, unless its options name another file."
+        "corosync will use the settings in the file after its next restart."
     )
+    remedy = _load_remedy(context, node, changes)
+    if path := _other_conf_path(node):
+        what = f"corosync on {node.name} was started with `-c {path}`, and its settings differ from {CONF_PATH}."
+        why = "A restart with that option does not load corosync.conf."
+        remedy = _remove_option_remedy(node, path)
     yield Finding(
         Severity.ERROR if splitting else Severity.WARNING,
         "running-differs",
-        f"The running configuration on {node.name} differs from its corosync.conf.",
+        what,
         why=f"The running settings prevent the node from joining the cluster. {why}" if splitting else why,
         evidence=tuple(
             Evidence(_compare(change, "in the file"), node.name, "corosync-cmapctl") for change in splitting or changes
         ),
-        remedies=(_load_remedy(context, node, changes),),
+        remedies=(remedy,),
         is_dormant=not splitting,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
+
+
+def _other_conf_path(node: NodeEvidence) -> str:
+    """Return the file that the daemon's command line names instead of corosync.conf, or ""."""
+    for process in node.processes:
+        if (match := _CONF_OPTION.search(process.command)) and match[1] != CONF_PATH:
+            return match[1]
+    return ""
+
+
+def _remove_option_remedy(node: NodeEvidence, path: str) -> Remedy:
+    manual = (
+        f"On {node.name}, remove the option from COROSYNC_OPTIONS in /etc/default/corosync or /etc/sysconfig/corosync, "
+        f"or from the unit (`systemctl cat corosync`). Then run `{command('corotui', 'restart', node.name)}`."
+    )
+    return Remedy(f"remove `-c {path}` from corosync's options on {node.name}", node.name, manual=manual)
 
 
 def conf_loaded_by_some(context: DiagnosisContext) -> Iterator[Finding]:
@@ -498,7 +522,7 @@ def conf_loaded_by_some(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
                 remedies=(remedies.roll_out(context, behind[0], changes),),
                 breaks=subjects_on((other.name for other in behind), Part.LOADED_CONF),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -538,12 +562,12 @@ def authkey_readable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         yield Finding(
             Severity.WARNING,
             "authkey-readable",
-            f"Users other than root can read the authkey on {node.name}.",
+            f"The authkey on {node.name} has the mode {key.mode:04o}, so its group or all users may read it.",
             place=key.path,
             why="Anyone who has the key can join the cluster and decrypt its traffic.",
             evidence=(Evidence(f"mode {key.mode:04o}, {key.owner}:{key.group}", node.name, f"ls -l {key.path}"),),
             remedies=(Remedy(title, node.name, (command("chmod", "0400", key.path),)),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -569,7 +593,7 @@ def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "pings-outdated",
-            f"The knet ping timers on {joined([node.name for node in nodes])} are based on a previous token timeout.",
+            f"The knet ping timers on {joined([node.name for node in nodes])} do not match the token timeout.",
             why="corosync 3.1.0 to 3.1.10 needs a second reload after the token timeout changes. Until then, a link "
             "is marked down too early, or so late that the token is lost before failover to another link.",
             evidence=(
@@ -578,5 +602,5 @@ def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
             ),
             remedies=(Remedy(title, first.name, (RELOAD,), consequence=impact, reloads=True),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
@@ -23,7 +23,7 @@ def missing_votes(context: DiagnosisContext) -> Iterator[Finding]:
             Severity.WARNING,
             DEVICE_NOT_VOTING,
             f"A vote is missing because {describe_problems(problems)}.",
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -34,8 +34,8 @@ def unsettled_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterato
     subjects = [problem.subject for problem in pacemaker_problems(view.state) if problem.kind is HealthKind.UNKNOWN]
     if unknown := [name for name in subjects if name not in places]:
         what = f"The state of {format_list(unknown, most=4)} is unknown."
-        why = "Pacemaker has not probed the resources on every node, or last saw them on a node that is offline."
-        yield Finding(Severity.INFO, "resource-unknown", what, why=why, basis=UNAUDITED)
+        why = "Pacemaker may not have probed the resources yet, or last saw them on a node that is offline."
+        yield Finding(Severity.INFO, "resource-unknown", what, why=why, basis=REPORTED)
 
 
 def _unavailable_nodes(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -57,7 +57,7 @@ def _unavailable_nodes(view: PacemakerView, found: Sequence[Finding]) -> Iterato
             what,
             node.name,
             why="Resources cannot start on this node.",
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -82,5 +82,5 @@ def unchecked_findings(view: PacemakerView) -> Iterator[Finding]:
         why="The check runs the monitor action of the resource agent. Some agents change the node or the promotion "
         "scores in that action.",
         remedies=tuple(remedies),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

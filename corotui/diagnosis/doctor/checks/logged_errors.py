@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import OUTPUT_UNUSABLE, UNEXPLAINED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_count, format_list
 from corotui.diagnosis.doctor.checks.shared.logged_problems import (
@@ -163,7 +163,7 @@ def _finding(severity: Severity, code: str, what: str, group: Sequence[LoggedPro
         why=_meaning(first.message) or "corotui does not know this message, and found no fault that explains it.",
         evidence=tuple(map(problem_evidence, group)),
         remedies=(Remedy(f"investigate the message from {first.program}", privileged=False, manual=" ".join(steps)),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -194,7 +194,7 @@ def with_logged_reason(context: DiagnosisContext, finding: Finding) -> Finding:
     return replace(
         finding,
         what=f'{finding.what} {first.program} on {first.node} logged "{_quote(first)}".',
-        why=f"{_meaning(first.message)} {finding.why}".strip(),
+        why=f"{first.message.means if first.message else ''} {finding.why}".strip(),
         evidence=(*map(problem_evidence, problems[:_MAX_FINDINGS]), *finding.evidence),
     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.conf.constants import AUTHKEY_PATH
@@ -39,7 +39,7 @@ def key_not_loaded(context: DiagnosisContext) -> Iterator[Finding]:
             evidence=tuple(map(key_times, running)),
             remedies=(load_key_remedy(context, running),),
             is_dormant=True,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -78,7 +78,7 @@ def address_not_loaded(context: DiagnosisContext, node: NodeEvidence) -> Iterato
                 Evidence(f"{name} resolves to {current[0]}", node.name, f"getent ahosts {name}"),
             ),
             remedies=(Remedy(f"load the current address of {name}", node.name, manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -102,8 +102,8 @@ def restart_pending(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         Severity.INFO,
         "restart-pending",
         f"{format_list(daemons)} on {node.name} started before {format_list([*dict.fromkeys(paths)], most=2)} changed.",
-        why="The running daemon still uses the previous version. The change takes effect at the next start.",
+        why="If the content has changed, the running daemon uses the previous version until its next start.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"restart {format_list(daemons)} on {node.name}", node.name, manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, RollOut, Severity
 from corotui.cluster.limits import joined
@@ -58,11 +58,10 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         yield from _exits_without_edit(context, exits)
         return
     names = list(edited)
-    what = f"corosync.conf was edited locally on {joined(names)}, and not in /etc/pve."
-    if any(node.name in edited and node.conf == context.conf for node in context.nodes):  # corotui may have written it
-        what = f"{joined(names)} received a corosync.conf with a higher config_version than the one in /etc/pve."
+    clause = f"the config_version on {joined(names)} is higher than the one in /etc/pve"
+    what = f"In corosync.conf, {clause}."
     if exits:
-        what = f"corosync exited on {joined(list(exits))} because {what}"
+        what = f"corosync exited on {joined(list(exits))} because {clause}."
     changes = [change for change in context.differences.get(names[0], ()) if change.what != "totem.config_version"]
     yield Finding(
         Severity.ERROR,
@@ -73,7 +72,7 @@ def local_edit(context: DiagnosisContext) -> Iterator[Finding]:
         evidence=(*evidence, *exits.values(), *list_changes(names[0], changes)),
         remedies=_end_local_edit(context, edited, list(exits)),
         breaks=subjects_on((*names, *exits), Part.CONF, Part.LOADED_CONF),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -83,7 +82,7 @@ def _exits_without_edit(context: DiagnosisContext, exits: Mapping[str, Evidence]
     for node in context.nodes:
         if node.name not in exits:
             continue
-        why = "That local edit has been undone."
+        why = "No node has that config_version any longer."
         remedy = start(context, node)
         if unknown:
             why = f"corosync.conf was probably edited locally on {joined(unknown)}, which is unreachable."
@@ -98,7 +97,7 @@ def _exits_without_edit(context: DiagnosisContext, exits: Mapping[str, Evidence]
             evidence=(exits[node.name],),
             remedies=(remedy,),
             breaks=(Subject(Part.CONF, node.name),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -186,7 +185,7 @@ def _name_finding(
     if not is_stopped:
         what = f"On {node.name}, the node's own name {outcome}."
         finding = Finding(
-            Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), is_dormant=True, basis=UNAUDITED
+            Severity.WARNING, code, what, node.name, why=why, evidence=tuple(evidence), is_dormant=True, basis=SEEN
         )
         return replace(finding, remedies=(remedy,))
     if logged := last_line(node.stack_log, "pve-name-unresolved"):
@@ -200,7 +199,7 @@ def _name_finding(
         evidence=tuple(evidence),
         remedies=(remedy,),
         breaks=(Subject(Part.NAMES, node.name),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -234,13 +233,13 @@ def shared_address(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "name-wrong",
-            f"On {name}, the node's own name resolves to {address}, which belongs to {owners[0]}.",
+            f"pmxcfs on {name} has published {address} as its address, which belongs to {owners[0]}.",
             name,
-            why=_WRONG_ADDRESS,
+            why=f"The node's own name resolved to that address when pmxcfs started. {_WRONG_ADDRESS}",
             evidence=(Evidence(f"{name} has the address {address}", witness.name, "/etc/pve/.members"),),
             remedies=(Remedy(f"correct /etc/hosts on {name}", name, privileged=False, manual=manual),),
             about=(Subject(Part.PMXCFS, name),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -254,11 +253,19 @@ def daemon_faults(context: DiagnosisContext) -> Iterator[Finding]:
         yield replace(finding, remedies=(_restart(context, node, verb),))
         if node.view.login_failed:
             # This replaces the general finding and its advice to install a key. The code determines the exit status.
-            what = f"The login on {node.name} failed, probably because root's SSH keys are missing with /etc/pve."
+            what = f"The login on {node.name} failed."
+            why = "Root's SSH keys are stored in /etc/pve, so they are probably missing until pmxcfs works again."
             evidence = (Evidence(node.error, node.name, "ssh"),)
             about = (Subject(Part.ACCESS, node.name),)
             yield Finding(
-                Severity.ERROR, NODE_UNREACHABLE, what, node=node.name, evidence=evidence, about=about, basis=UNAUDITED
+                Severity.ERROR,
+                NODE_UNREACHABLE,
+                what,
+                node=node.name,
+                why=why,
+                evidence=evidence,
+                about=about,
+                basis=SEEN,
             )
 
 

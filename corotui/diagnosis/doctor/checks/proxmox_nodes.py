@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import NODE_UNREACHABLE, Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
@@ -48,11 +48,11 @@ def _removed(context: DiagnosisContext, node: NodeEvidence) -> Finding:
     return Finding(
         Severity.ERROR,
         REMOVED,
-        f"{node.name} was removed from the Proxmox VE cluster.",
-        why="Do not start corosync on this node. It still has the cluster's key and an old copy of /etc/pve.",
+        f"The Proxmox VE cluster does not list {node.name} as one of its nodes.",
+        why="Do not start corosync there. A removed node still has the cluster's key and an old copy of /etc/pve.",
         evidence=(Evidence(f"{node.name} is not listed", joined(context.ring.members), _MEMBERS),),
         remedies=(Remedy(title, privileged=False, manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -66,11 +66,11 @@ def _standalone(context: DiagnosisContext, node: NodeEvidence) -> Finding:
         Severity.ERROR,
         pmxcfs.STANDALONE,
         f"{node.name} is a standalone Proxmox VE node, but is still listed in the cluster.",
-        why="It was reinstalled or separated, and has an /etc/pve of its own. A copy of the authkey does not join it.",
+        why="It has an /etc/pve of its own, as after a reinstallation. A copy of the authkey does not join it.",
         evidence=(Evidence("/etc/pve has no corosync.conf", node.name, _MEMBERS),),
         remedies=(Remedy(f"remove the old entry of {node.name}", privileged=False, manual=manual),),
         about=(Subject(Part.NODE, node.name),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -92,10 +92,12 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             evidence=(evidence, Evidence(node.error, node.name, "ssh")),
             remedies=(Remedy(f"let {node.name} reach the cluster", node.name, privileged=False, manual=manual),),
             breaks=(Subject(part_of(pmxcfs.LOGIN_FAILED), node.name),),
-            basis=UNAUDITED,
+            basis=inferred(
+                f"Run `ls -L /root/.ssh/authorized_keys` on the console of {node.name}. A missing file confirms it."
+            ),
         )
     elif node.view.pmxcfs is not None and node.view.pmxcfs.state is PmxcfsState.OK:
-        what = f"{node.name} has not finished joining the Proxmox VE cluster."
+        what = f"/etc/pve has no certificate for {node.name}, as after a join that did not finish."
         why = "Without its certificate, the web interface and migrations do not work for this node."
         if node.facts.pmxcfs is not None and node.facts.pmxcfs.has_outdated_host_key:
             what = f"/etc/pve has an old SSH host key for {node.name}, as after a join that did not finish."
@@ -103,7 +105,7 @@ def unfinished_join(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             evidence = Evidence("this is not the node's RSA key", node.name, "/etc/pve/local/ssh_known_hosts")
         remedy = Remedy(f"update the certificate and the keys of {node.name}", node.name, _FINISH_JOIN)
         yield Finding(
-            Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,), basis=UNAUDITED
+            Severity.ERROR, JOIN_UNFINISHED, what, why=why, evidence=(evidence,), remedies=(remedy,), basis=SEEN
         )
 
 
@@ -118,7 +120,7 @@ def diverged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]
     if sum(side.is_quorate for side in merge.sides) > 1:
         return
     if what := merge.losses.get(node.name):
-        yield Finding(Severity.ERROR, pmxcfs.DIVERGED, what, remedies=(pmxcfs.CHOOSE_DATABASE,), basis=UNAUDITED)
+        yield Finding(Severity.ERROR, pmxcfs.DIVERGED, what, remedies=(pmxcfs.CHOOSE_DATABASE,), basis=SEEN)
     elif node.name in merge.unread:
         why = "The /etc/pve with more writes replaces the other one. corotui reads that count with sqlite3."
-        yield Finding(Severity.WARNING, pmxcfs.UNREADABLE, merge.gap, why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, pmxcfs.UNREADABLE, merge.gap, why=why, basis=SEEN)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.finding import (
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
@@ -86,7 +86,8 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
         elif finding.code == VOTES_DIFFER and settled:
             yield replace(finding, remedies=_reload_votes(context))
         elif finding.code == VOTES_DIFFER and not context.has_error:
-            yield replace(finding, severity=Severity.WARNING, basis=unaudited(False), about=(Subject(Part.AGREEMENT),))
+            basis = inferred("Run `corotui status` when all links are up. It is a fault if the votes still differ.")
+            yield replace(finding, severity=Severity.WARNING, basis=basis, about=(Subject(Part.AGREEMENT),))
 
 
 def forced_quorum(context: DiagnosisContext) -> Iterator[Finding]:
@@ -132,7 +133,9 @@ def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             f"{node.name} is not a cluster member, and the cause is unknown.",
             why="The last lines of the node's log may show the cause.",
             evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
-            basis=unaudited(False),
+            basis=inferred(
+                f"Run `corosync-quorumtool -s` on {node.name}, and check whether the node has joined since."
+            ),
         )
 
 
@@ -144,10 +147,10 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         return
     if view.members and context.has_error:
         return  # the tools work, and the known error is changing the membership
-    why = "A tool on the node is broken or was replaced, or the membership is changing."
+    why = "corosync may be rejecting its tools, a tool may be broken, or the membership may be changing."
     remedies: tuple[Remedy, ...] = ()
     if view.members:
-        why = "The membership is changing, or a copy of the node, such as a cloned virtual machine, has its place."
+        why = "The membership may be changing, or a copy of the node, such as a cloned VM, may have its place."
         manual = "If this stays, look for a second machine with the node's address, and shut that one down."
         remedies = (Remedy(f"look for a copy of {node.name}", privileged=False, manual=manual),)
     yield Finding(
@@ -160,7 +163,7 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             Evidence(_describe_own_view(node), node.name, _TOOL),
             Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -197,7 +200,7 @@ def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             SETTLING,
-            "The token was lost, and the nodes are forming a new membership.",
+            "The nodes are forming a new membership.",
             why="This normally takes a few seconds. If it persists, check for packet loss with "
             "`corotui network --prove`.",
             evidence=tuple(
@@ -206,7 +209,7 @@ def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
                 )
                 for node in forming
             ),
-            basis=unaudited(False),
+            basis=inferred("Run `corotui status` in 10 s. It is a fault only if a node is then missing or hung."),
         )
 
 
@@ -228,15 +231,19 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         "hosts. If totem.token is too short for such a pause, `corotui review` proposes a value."
     )
     logged = [logged_at(line) - node.clock_offset for line in _lines_about_pauses(node.journal)]
+    basis = REPORTED
+    if seconds <= 1:
+        basis = inferred("Run `corotui why`. Such a short pause is a fault only if a token was lost at that time.")
     often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
     yield Finding(
         Severity.WARNING,
         "scheduling-pause",
-        f"corosync on {node.name} did not run for {seconds:.1f} s{often}.",
-        why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
+        f"corosync on {node.name} reported a pause of {seconds:.1f} s{often}.",
+        why="The machine was paused or overloaded, or corosync was blocked. A node that pauses for too long is "
+        "declared dead.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
-        basis=unaudited(seconds > 1),
+        basis=basis,
     )
 
 
@@ -274,21 +281,24 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
         if len(recent) >= MANY_FAILURES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+            basis = SEEN
+            if not node.view.running:  # a second sample shows whether the node returns
+                basis = inferred(f"Run `corotui status` in 10 s. It confirms the restarts if {name} is back.")
             yield Finding(
                 Severity.WARNING,
                 RESTARTS,
-                f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
+                f"{name} keeps leaving the cluster ({len(recent)} times since {format_clock(min(recent))}).",
                 node=name,
-                why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",
+                why="A script or timer may be restarting corosync, or corosync or its network keeps failing.",
                 evidence=(Evidence(f"{name} left the cluster {len(recent)} times", None, "journal"),),
                 remedies=(
                     Remedy(
                         "find the cause of the restarts",
                         name,
-                        manual=f"Check the journal on {name} for the stop requests.",
+                        manual=f"Run `journalctl -n 200` on {name}, and read what precedes each stop of corosync.",
                     ),
                 ),
-                basis=unaudited(node.view.running),  # otherwise a second sample shows whether the node returns
+                basis=basis,
             )
 
 
@@ -353,7 +363,7 @@ def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> 
             why=_WAIT_FOR_ALL,
             evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
             remedies=(Remedy(f"start {missing}", manual="Quorum returns when all nodes have joined."),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -366,13 +376,13 @@ def _too_many_votes(context: DiagnosisContext, running: Sequence[NodeEvidence]) 
             Severity.ERROR,
             VOTES_DIFFER,
             f"The cluster expects {affected[0].view.expected_votes} votes, but corosync.conf defines {configured}.",
-            why="Quorum is calculated from the expected votes of the running daemons. Either the value was changed "
-            "with `corosync-quorumtool -e`, or a removed node is still counted.",
+            why="Quorum is calculated from the expected votes of the running daemons. The value may have been changed "
+            "with `corosync-quorumtool -e`, or a removed node may still be counted.",
             evidence=tuple(
                 Evidence(f"expected votes: {node.view.expected_votes}", node.name, _TOOL) for node in affected
             ),
             remedies=_reload_votes(context),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
