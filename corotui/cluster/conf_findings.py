@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding
 from corotui.conf.diagnostic import Diagnostic
 
@@ -16,5 +16,5 @@ def as_finding(diagnostic: Diagnostic) -> Finding:
         diagnostic.message,
         place=place,
         why=diagnostic.why,
-        basis=UNAUDITED,
+        basis=SEEN,
     )

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import inferred
 from corotui.cluster.finding import OUTPUT_TOO_LARGE, TOOL_HUNG, Finding, Severity
 from corotui.conf.size import find_excess
 from corotui.errors import FileError
@@ -73,6 +73,6 @@ def hung_tools(node: str, sentences: Iterable[str]) -> list[Finding]:
 
 
 def _incomplete(code: str, node: str, sentences: Iterable[str], why: str) -> list[Finding]:
-    return [
-        Finding(Severity.WARNING, code, f"{node}: {text}.", node, why=why, basis=unaudited(False)) for text in sentences
-    ]
+    # One bad answer, as from a node that is busy for a moment, does not show that the tool is faulty.
+    basis = inferred(f"Run this check again. The fault lasts if {node} gives the same result.")
+    return [Finding(Severity.WARNING, code, f"{node}: {text}.", node, why=why, basis=basis) for text in sentences]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.console import changes
 from corotui.console.keys import KeyBinding, selection_scope
@@ -44,9 +44,7 @@ async def _findings(console: Session, selected: GridItem) -> list[Finding]:
         title = f"clear the move and ban constraints of {resource}"
         remedy = command_remedy(title, PacemakerChange.CLEAR_BANS, ring.pacemaker, resource)
         findings.append(
-            Finding(
-                Severity.WARNING, "constraint-left-over", describe_leftovers(ids), remedies=(remedy,), basis=UNAUDITED
-            )
+            Finding(Severity.WARNING, "constraint-left-over", describe_leftovers(ids), remedies=(remedy,), basis=SEEN)
         )
     return findings
 

@@ -12,7 +12,7 @@ from dataclasses import field, replace
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
@@ -128,7 +128,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
             place=outage.name,
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
             links=(outage.link,),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -174,11 +174,11 @@ def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
             node=next(iter(names)) if len(names) == 1 else None,
             place=f"link {number}",
             why=(
-                "knet rejected the link when corosync started or reloaded its configuration, so the link provides "
-                "no redundancy. The corosync log from that time shows the reason."
+                "The link provides no redundancy. Usually, knet has rejected it at a start or a reload, and the "
+                "corosync log from that time shows the reason."
             ),
             evidence=tuple(Evidence(f"no link {number}", name, "corosync-cfgtool -s") for name in names),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 

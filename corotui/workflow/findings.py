@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import (
     NAMES_ALIKE,
     NOT_ROOT,
@@ -171,7 +171,7 @@ def conf_findings(
                 sentence,
                 place="corosync.conf",
                 why=SIMILAR_NAMES_EXPLANATION,
-                basis=UNAUDITED,
+                basis=SEEN,
             )
             for sentence in alike
         ),

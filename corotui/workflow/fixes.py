@@ -85,6 +85,7 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.setup_errors import (
+    describe_fix,
     fixable_errors,
     network_notes,
     other_installations,
@@ -140,7 +141,7 @@ class Fixes(Operations):
                 warnings += (reason,)
             findings = fixable_errors(state)
             proposed_conf = rollout.conf if state.conf is None else None
-            summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in findings]
+            summary = [describe_fix(finding) for finding in findings]
             if proposed_conf is not None:
                 summary.append("Write the proposed corosync.conf to the cluster directory.")
             if not rollout.is_empty:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.basis import inferred
 from corotui.cluster.finding import HOST_FIREWALL, Finding
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.constants import BASE_PORT
@@ -26,7 +27,7 @@ def network_test_findings(
     if not paths or not probe.tested_links >= {path.link for path in paths}:
         return [*predicted, *probe.findings]  # this probe did not send what corosync sends
     stopped = [finding for finding in probe.findings if finding.about and finding.about[0].part is Part.PATH]
-    causes = {finding.node: _as_cause(finding, predicted) for finding in reversed(stopped)}
+    causes = {finding.node: _as_cause(finding, predicted, probe) for finding in reversed(stopped)}
     # The probe has refuted the other predictions, except that of a firewall which passes only replies.
     risks = [finding for finding in predicted if finding.is_dormant and finding.node not in causes]
     linked = assess_findings([*reversed(causes.values()), *stopped], keeps_all=True)
@@ -44,12 +45,19 @@ def _on_links(facts: Mapping[str, NodeFacts], paths: Sequence[ProbePath]) -> Map
     return restricted
 
 
-def _as_cause(lost: Finding, predicted: Sequence[Finding]) -> Finding:
+def _as_cause(lost: Finding, predicted: Sequence[Finding], probe: ProbeReport) -> Finding:
     """Return the finding about the firewall at which the probe's packets were lost."""
     node = lost.node or ""
     place = next((finding.place for finding in predicted if finding.node == node), "")
+    basis = lost.basis
+    # An error of the kernel, or an ICMP error, can also come from IPsec, a cgroup or a host with the same address.
+    if lost.certain and not any(cause.node == node and cause.rule for cause in probe.causes):
+        basis = inferred(
+            f"Run `nft list ruleset` or `iptables-save` on {node}. The firewall is the cause if a rule drops or "
+            "rejects the cluster's UDP ports."
+        )
     what = f"The firewall on {node} probably drops corosync's packets on {lost.place}."
-    if lost.certain:
+    if basis.is_certain:
         what = f"The firewall on {node} drops corosync's packets on {lost.place}."
     return replace(
         lost,
@@ -57,5 +65,7 @@ def _as_cause(lost: Finding, predicted: Sequence[Finding]) -> Finding:
         what=what,
         place=place,
         why=lost.what,
+        basis=basis,
         about=(Subject(Part.FILTER, node),),
+        links=(),  # one finding stands for all links of the node
     )

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.model import Cluster
@@ -139,7 +139,7 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
             remedies=(
                 Remedy("choose other links", manual="Alternatively, give every node an address in this network."),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         for link in proposals
         if link.network in chosen and not link.usable
@@ -155,7 +155,7 @@ def old_release_findings(state: WorkflowState) -> tuple[Finding, ...]:
         conf_from_links(state.cluster, links, state.facts)
     except UsageError as error:
         remedy = Remedy("choose other links", manual="Choose other links, or a newer corosync in the Software step.")
-        return (Finding(Severity.ERROR, "link-unusable", error.what, remedies=(remedy,), basis=UNAUDITED),)
+        return (Finding(Severity.ERROR, "link-unusable", error.what, remedies=(remedy,), basis=SEEN),)
     return ()
 
 

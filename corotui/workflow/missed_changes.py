@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from corotui.changes.config.baseline import read_baseline
 from corotui.changes.config.members import MemberRegistry
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age
@@ -27,12 +27,11 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
         Finding(
             Severity.WARNING,
             "not-up-to-date",
-            f"{missed.node} was skipped in a rollout and does not have generation {missed.generation} of "
-            "corosync.conf.",
+            f"{missed.node} was skipped in the rollout of generation {missed.generation} of corosync.conf.",
             node=missed.node,
-            why="The node's corosync.conf does not match the cluster. Run `corotui apply` when the node is reachable.",
+            why="The node's corosync.conf is probably outdated. Run `corotui apply` when the node is reachable.",
             evidence=(Evidence(f"skipped {format_age(now - missed.since)} ago", None, "state.db"),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         for missed in MemberRegistry(directory).pending_changes()
         if missed.node in names

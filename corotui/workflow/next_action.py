@@ -113,6 +113,8 @@ def _unblock(state: WorkflowState) -> NextAction | None:
         return _CHECK_AGAIN
     nodes = {node for node, _ in remedy_commands(fixable)}
     label = f"Fix {format_count(len(fixable), 'error')} on {format_count(len(nodes), 'node')}"
+    if not any(finding.certain for finding in fixable):
+        label = f"Try a fix on {format_count(len(nodes), 'node')}"
     return NextAction(label, NextActionKind.FIX, findings=fixable)
 
 

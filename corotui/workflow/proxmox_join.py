@@ -9,7 +9,7 @@ from corotui.changes.config.members import MemberRecord, MemberRegistry, MemberS
 from corotui.changes.config.proxmox.join import Join, find_join_refusals, join_remedies
 from corotui.changes.fix.remedies import FixFailedError, describe_results
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.document import ConfNode, conf_nodes, option_value, parse
 from corotui.directory.directory import Directory
@@ -25,7 +25,7 @@ from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.fixes import Fixes
 from corotui.workflow.operations import Operations
 from corotui.workflow.pull import Pull
-from corotui.workflow.setup_errors import remedy_commands
+from corotui.workflow.setup_errors import describe_fix, remedy_commands
 
 _PUBLIC_KEY = regex(r"(?:ssh|ecdsa)-[a-z0-9-]{1,30} [A-Za-z0-9+/=]{20,2000}")
 
@@ -64,12 +64,12 @@ class ProxmoxJoin(Operations):
         assert setup.rollout is not None
         remedies = join_remedies(await self._read_join(entry))
         joining = [
-            Finding(Severity.INFO, STANDALONE, remedy.title, remedy.node, remedies=(remedy,), basis=UNAUDITED)
+            Finding(Severity.INFO, STANDALONE, remedy.title, remedy.node, remedies=(remedy,), basis=SEEN)
             for remedy in remedies
         ]
         findings = (*setup.findings, *joining)
         summary = [f"On {remedy.node}: {remedy.title}." for remedy in remedies if remedy.is_backup]
-        summary += [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in setup.findings]
+        summary += [describe_fix(finding) for finding in setup.findings]
         summary += [f"On {remedy.node}: {remedy.title}." for remedy in remedies if not remedy.is_backup]
         summary.append("Import the new corosync.conf into the cluster directory.")
         # A rollout refuses the new node because it needs pvecm. `find_join_refusals` has checked that node instead.

@@ -50,6 +50,18 @@ def fixable_errors(state: WorkflowState) -> tuple[Finding, ...]:
     return tuple(finding for finding in errors if remedy_commands([finding]))
 
 
+def describe_fix(finding: Finding) -> str:
+    """Return the sentences with which a setup plan announces the fix of an error.
+
+    Only a firewall can be an uncertain cause here. The probe has seen the loss, and the cluster needs the open ports
+    anyway, so the setup tries that fix instead of stopping.
+    """
+    title = finding.chosen_remedies[0].title
+    if finding.certain:
+        return f"{finding.what} Fix: {title}."
+    return f"{finding.what} To test this cause: {title}, then test the links again."
+
+
 def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
     """Return the (node, command) pairs that fix these findings, in order and without duplicates."""
     remedies = (remedy for finding in findings for remedy in finding.chosen_remedies)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from corotui.cluster.finding import Severity, by_severity
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark
+from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE
 from corotui.setup.prerequisites.table import PACKAGES, PREREQUISITES, Prerequisite
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 
@@ -36,7 +37,9 @@ def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) ->
     findings = check.select((*state.findings_of(Step.NODES), *state.findings_of(Step.PREREQUISITES)))
     for finding in by_severity(findings):
         if finding.node == node.name and finding.severity in (Severity.ERROR, Severity.WARNING):
-            return PrerequisiteCell(finding.severity.value, check.codes[finding.code] if finding.certain else "unclear")
+            is_unchecked = finding.code == PACKAGE_UNAVAILABLE and finding.severity is Severity.WARNING
+            is_clear = finding.certain and not is_unchecked
+            return PrerequisiteCell(finding.severity.value, check.codes[finding.code] if is_clear else "unclear")
     word = check.observe(node.facts)
     if word is None:
         return PrerequisiteCell("untested", "not tested")

@@ -10,7 +10,7 @@ from dataclasses import field
 from functools import partial
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.gaps import Topic
@@ -398,7 +398,7 @@ def find_qdevice_faults(
     if outdated := [report for report in reports if report.outdated_settings]:
         findings.append(_unread(outdated))
     if unreachable:
-        findings.insert(0, _unreachable(unreachable, len(reports)))
+        findings.insert(0, _unreachable(unreachable, reports))
     return tuple(findings)
 
 
@@ -419,7 +419,7 @@ def _not_running(report: QdeviceReport) -> Finding:
     return Finding(
         Severity.ERROR,
         "qdevice-not-running",
-        f"corosync.conf has a quorum device, but corosync-qdevice {what} on {report.node}.",
+        f"corosync.conf has a quorum device, but the corosync-qdevice service {what} on {report.node}.",
         node=report.node,
         why="This node does not receive the device's vote, so it may lose quorum before the other nodes do.",
         evidence=(
@@ -427,7 +427,7 @@ def _not_running(report: QdeviceReport) -> Finding:
             *_log(report),
         ),
         remedies=(start if report.installed else manual,),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -448,12 +448,12 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "qdevice-certificate-missing",
-            f"{node} has no cluster certificate for the quorum device.",
+            f"{node} has no readable cluster certificate for the quorum device.",
             node=node,
-            why="Without the certificate, corosync-qdevice fails to start or qnetd rejects its connection.",
+            why="Without the certificate, corosync-qdevice can fail to start, and cannot connect with TLS.",
             evidence=(Evidence("no certificate named Cluster Cert", node, CLUSTER_CERTIFICATE), *_log(report)),
             remedies=(renew,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         return
     yield from _validity(report, "cluster", certificate, CLUSTER_CERTIFICATE, renew)
@@ -464,13 +464,13 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
             "qdevice-certificate-untrusted",
             f"{node} does not trust the certificate of qnetd on {report.host}, which uses a different CA.",
             node=node,
-            why="The certificates on the qnetd host were recreated, or this node was set up for another host.",
+            why="Usually, the certificates on the qnetd host were recreated, or this node was set up for another one.",
             evidence=(
                 Evidence("qnetd's certificate chain does not contain this node's QNet CA", node, "TLS handshake"),
                 *_state(report),
             ),
             remedies=(renew,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if cluster_name and certificate.subject != cluster_name:
         yield Finding(
@@ -481,7 +481,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
             why="qnetd accepts a node only if the name in its certificate matches its cluster name.",
             evidence=(Evidence(f'Subject: "CN={certificate.subject}"', node, CLUSTER_CERTIFICATE), *_state(report)),
             remedies=(renew,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -518,12 +518,12 @@ def _validity(
     remedies: tuple[Remedy, ...] = (renew,)
     if now > certificate.not_after:
         validity = "expired"
-        what = f"expired on {day(certificate.not_after)}"
-        why = "qnetd will reject the node the next time it connects."
+        what = f"expired on {day(certificate.not_after)}, according to the node's clock"
+        why = "If that clock is right, the next TLS connection to qnetd will fail."
     elif now < certificate.not_before:
         validity = "early"
         what = f"is not valid before {day(certificate.not_before)}"
-        why = "The signing host's clock was ahead, or this node's clock is behind. qnetd rejects the node."
+        why = "The signing host's clock was ahead, or this node's clock is behind. TLS connections can fail."
         remedies = (
             Remedy("set the clock", node, manual=("Correct the clocks on the node and on the qnetd host.")),
             renew,
@@ -543,7 +543,7 @@ def _validity(
         why=why,
         evidence=evidence,
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -566,26 +566,26 @@ def _unread(reports: Sequence[QdeviceReport]) -> Finding:
                 manual=f"Run `corotui qdevice add {first.host}`, which restarts the service and verifies the vote.",
             ),
         ),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
-def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
+def _unreachable(reports: Sequence[QdeviceReport], all_reports: Sequence[QdeviceReport]) -> Finding:
     first = reports[0]
     names = joined([report.node for report in reports])
-    everywhere = len(reports) == count
-    if everywhere and all(report.unreachable == "Connection refused" for report in reports):
+    everywhere = len(reports) == len(all_reports)
+    if any(report.status and report.status.is_connected for report in all_reports):
+        why = "Other nodes can reach qnetd. Check the network path from these nodes and the firewall on the qnetd host."
+    elif all(report.unreachable == "Connection refused" for report in reports):
         why = (
-            "The host is up but refuses the connection, so corosync-qnetd is not running, listens on another address "
-            "or port, or is behind a firewall that rejects it. The device cannot vote until qnetd is reachable."
-        )
-    elif everywhere:
-        why = (
-            "corosync-qnetd is not running, a firewall is blocking the port, or the host is down. "
-            "The device cannot vote until qnetd is reachable."
+            "The connection is refused. Usually, corosync-qnetd is not running, listens on another address or port, "
+            "or is behind a firewall that rejects it. The device cannot vote until qnetd is reachable."
         )
     else:
-        why = "Other nodes can reach qnetd. Check the network path from these nodes and the firewall on the qnetd host."
+        why = (
+            "Usually, the host is down, or a firewall or a route blocks the connection. "
+            "The device cannot vote until qnetd is reachable."
+        )
     return Finding(
         Severity.ERROR,
         UNREACHABLE,
@@ -606,25 +606,25 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
                 "If the service fails, `journalctl -u corosync-qnetd` shows the reason.",
             ),
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
 def _not_connected(report: QdeviceReport) -> Finding:
-    why = "qnetd is rejecting the connection. Run `journalctl -u corosync-qnetd` on that host to see the reason."
+    why = "If qnetd rejects the connection, `journalctl -u corosync-qnetd` on that host shows the reason."
     if last_line(report.log[-2:], "duplicate-client"):
         why = (
             "qnetd already has a client with this node ID and cluster name. After a crash, this ends within "
-            "30 s. If it lasts longer, another cluster with the same name uses this qnetd."
+            "30 s. If it lasts longer, another cluster with the same name probably uses this qnetd."
         )
     return Finding(
         Severity.ERROR,
         NOT_CONNECTED,
-        f"corosync-qdevice on {report.node} is not connected to qnetd on {report.host}, although the port is open.",
+        f"corosync-qdevice on {report.node} is not connected to qnetd on {report.host}.",
         node=report.node,
         why=why,
         evidence=(*_state(report), *_log(report)),
-        basis=unaudited(False),
+        basis=_if_lasting(report),
     )
 
 
@@ -636,7 +636,7 @@ def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
             "same name uses this qnetd."
         )
     else:
-        why = "qnetd is voting for another partition, because this node is isolated from the other nodes."
+        why = "This is expected while the node is not a member, because qnetd votes for only one partition."
     return Finding(
         Severity.ERROR if inside else Severity.INFO,
         VOTE_NOT_CAST,
@@ -644,8 +644,13 @@ def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
         node=report.node,
         why=why,
         evidence=_state(report),
-        basis=unaudited(not inside),
+        basis=_if_lasting(report) if inside else REPORTED,
     )
+
+
+def _if_lasting(report: QdeviceReport) -> Basis:
+    """The daemon is also in these states for a moment after each start and each change of the membership."""
+    return inferred(f"Run `{_TOOL}` on {report.node} in 30 s. This is a fault if the state is still the same.")
 
 
 def _state(report: QdeviceReport) -> tuple[Evidence, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -103,7 +103,9 @@ def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             by_provider.setdefault(node_facts.cloud.provider, {})[node] = node_facts.cloud
     for provider, nodes in by_provider.items():
         cloud = _PROVIDERS[provider]
-        limitation = "does not support multicast or broadcast" if cloud.is_unicast else "may not support multicast"
+        limitation = (
+            "by default does not support multicast or broadcast" if cloud.is_unicast else "may not support multicast"
+        )
         groups = sorted({group for instance in nodes.values() for group in instance.security_groups})
         named = f" ({format_list(groups)})" if groups else ""
         yield Finding(
@@ -111,7 +113,7 @@ def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             "cloud-unicast",
             f"{cloud.name} {limitation} between {format_list([*nodes])}.",
             place=provider,
-            why="With the udp transport, the nodes would not reach each other. New configurations use a unicast "
+            why="With the udp transport, the nodes need multicast or broadcast. New configurations use a unicast "
             "transport: knet (corosync 3) or udpu (1.3 to 2.x).",
             evidence=tuple(
                 Evidence(
@@ -126,7 +128,7 @@ def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                     "corotui cannot read these rules; test them with `corotui network --prove`.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -142,10 +144,10 @@ def _mtu(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             yield Finding(
                 Severity.WARNING,
                 "mtu-above-cloud",
-                f"{interface.name} on {node} has MTU {interface.mtu}, but the cloud network supports only {mtu}.",
+                f"{interface.name} on {node} has MTU {interface.mtu}, but the cloud's metadata specifies {mtu}.",
                 node=node,
                 place=interface.name,
-                why="Larger packets are silently dropped, and corosync may hang.",
+                why="Larger packets can be dropped silently, and corosync may hang.",
                 evidence=(
                     Evidence(f"{interface.name} mtu {interface.mtu}", node, "ip link"),
                     Evidence(f"{interface.mac} mtu {mtu}", node, "cloud metadata"),
@@ -153,5 +155,5 @@ def _mtu(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                 remedies=(
                     Remedy("lower the MTU", manual=f"Set MTU {mtu} on the interface and in its configuration file."),
                 ),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )

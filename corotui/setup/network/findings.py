@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.gaps import Topic, cause_of
@@ -43,7 +43,7 @@ def unread_address_findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]
                 f"The links of {node} cannot be checked, because {cause} there.",
                 node=node,
                 remedies=(Remedy(f"repair ip on {node}", node, manual="Run `ip address` there to see the reason."),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -90,7 +90,7 @@ def _links(
         yield Finding(
             Severity.ERROR,
             "no-common-network",
-            "The nodes have no usable network in common.",
+            "corotui found no usable network that the nodes have in common.",
             evidence=tuple(Evidence(f"{proposal.network}: {proposal.reason}") for proposal in proposals[:8]),
             remedies=(
                 Remedy(
@@ -98,17 +98,17 @@ def _links(
                     manual="Alternatively, choose addresses that can reach each other.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     is_chosen = not cluster_ips or any(ip in proposal.network for proposal in usable[:1] for ip in cluster_ips)
     if usable and usable[0].kind is LinkKind.ROUTED and is_chosen:
         yield Finding(
             Severity.INFO,
             "link-is-routed",
-            f"The addresses in {usable[0].network} are in different subnets, so their traffic passes through a router.",
+            f"The addresses in {usable[0].network} are in different subnets, so their traffic needs routes.",
             evidence=tuple(Evidence(note) for note in usable[0].notes),
             why=f"This works if the routers and firewalls between the nodes allow UDP {BASE_PORT} in both directions.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -141,7 +141,7 @@ def _duplicate_addresses(
                     )
                     for holder in holders
                 ),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -157,7 +157,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
             "mtu-differs",
             f"The nodes have different MTUs in {network}: {mtus_by_value(proposal.endpoints)}.",
             place=network,
-            why="Large packets are lost in one direction, and corosync may hang without logging an error.",
+            why="Large packets can be lost in one direction, and corosync may hang without logging an error.",
             evidence=tuple(
                 Evidence(f"{end.interface} mtu {end.mtu}", end.node, "ip link") for end in proposal.endpoints
             ),
@@ -167,7 +167,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
                     manual=f"Set MTU {min(proposal.mtus)} on each interface and in its configuration file.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     prefixes = [(f"/{end.prefix}", end.node) for end in proposal.endpoints]
     if proposal.kind is LinkKind.SUBNET and len({prefix for prefix, _ in prefixes}) > 1:
@@ -176,7 +176,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
             "masks-differ",
             f"The nodes have different netmasks in {network}: {by_value(prefixes)}.",
             place=network,
-            why="A node sends packets for addresses outside its netmask to a router, so replies take a different path.",
+            why="A node sends packets for addresses outside its netmask to a router, so a path can differ or fail.",
             evidence=tuple(
                 Evidence(f"{end.interface} {end.address}/{end.prefix}", end.node, "ip addr")
                 for end in proposal.endpoints
@@ -186,7 +186,7 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
                     "use the same netmask on all nodes", manual="Also change it in each interface's configuration file."
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -203,5 +203,5 @@ def _down(proposal: LinkProposal) -> Iterator[Finding]:
             place=end.interface,
             evidence=(Evidence(f"{end.interface} {end.fault}", end.node, "ip link"),),
             remedies=(interface_remedy(end),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

@@ -7,7 +7,7 @@ from functools import cached_property
 from itertools import combinations
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Evidence, Finding, Remedy, Severity
 from corotui.cluster.lookalikes import lookalike_messages
@@ -205,7 +205,12 @@ def _problem(resolution: Resolution, node: str, name: str) -> tuple[str, str]:
         return "name-on-loopback" if is_own else "peer-on-loopback", f"{looped[0]} (a loopback address)"
     for ip in resolution.wrong(node, name):
         owners = resolution.owners.get(ip)
-        holder = f"an address of {owners[0]}" if owners else "not an address of any node"
+        if owners:
+            holder = f"an address of {owners[0]}"
+        elif resolution.is_complete:
+            holder = "not an address of any node"
+        else:
+            holder = f"not an address of {name}"
         return "name-wrong", f"{ip} ({holder})"
     return "", ""
 
@@ -240,7 +245,7 @@ def _on_one_node(resolution: Resolution) -> Iterator[Finding]:
                 why=_PROBLEMS[code],
                 evidence=tuple(evidence for name in faulty[:8] for evidence in resolution.evidence(name, (node,))),
                 remedies=(resolution.remedy(node, faulty),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -257,10 +262,10 @@ def _on_several_nodes(resolution: Resolution) -> Iterator[Finding]:
                 "name-differs",
                 f"{name} resolves to different addresses on {format_list(apart)}.",
                 place=name,
-                why="If corosync.conf uses this name, only some pairs of nodes can connect.",
+                why="If corosync.conf uses this name, some pairs of nodes may not connect.",
                 evidence=resolution.evidence(name, known),
                 remedies=(MANUAL_REMEDY,),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -286,7 +291,7 @@ def _shared_addresses(resolution: Resolution) -> Iterator[Finding]:
             why="corosync cannot distinguish two nodes, or two links of one node, that share an address.",
             evidence=tuple(evidence for name in same_names for evidence in resolution.evidence(name, (node,))),
             remedies=(MANUAL_REMEDY,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -334,7 +339,7 @@ def _mixed(resolution: Resolution, code: str, what: str, names: Sequence[str], n
                 manual="Set `ip_version: ipv4`, or give every name both an IPv4 and an IPv6 address on all nodes.",
             ),
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -346,7 +351,7 @@ def _similar_names(resolution: Resolution) -> Iterator[Finding]:
         *lookalike_messages(hosts, "Node names"),
         *lookalike_messages(dict.fromkeys(interfaces), "Network interface names"),
     ):
-        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=SIMILAR_NAMES_EXPLANATION, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=SIMILAR_NAMES_EXPLANATION, basis=SEEN)
 
 
 def findings(

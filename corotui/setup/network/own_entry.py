@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.stack.facts.model import NodeFacts
 
@@ -22,11 +22,11 @@ def own_entry_findings(facts: Mapping[str, NodeFacts], listed: Collection[str]) 
             yield Finding(
                 Severity.ERROR,
                 "name-of-other-node",
-                f"corosync on {node} would take itself for {other}, because that name {reason}.",
+                f"The node name {other} {reason} {node}.",
                 node=node,
-                why="The node would use the wrong address and node ID, and could not join.",
+                why=f"corosync finds its own entry by name, so {node} would take the address and node ID of {other}.",
                 remedies=(Remedy(f"rename {other}", manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -34,6 +34,6 @@ def _matching_names(facts: NodeFacts, listed: Collection[str]) -> tuple[list[str
     """corosync tries the host name first, and then the names of its addresses (totemconfig.c, find_local_node)."""
     short = facts.hostname.partition(".")[0]
     if by_host_name := [name for name in listed if name.partition(".")[0] == short]:
-        return by_host_name, "is its host name"
+        return by_host_name, "matches the host name of"
     own = {address.ip for _, address in facts.routable_addresses()}
-    return [name for name in listed if own.intersection(facts.resolves.get(name, ()))], "resolves to its address"
+    return [name for name in listed if own.intersection(facts.resolves.get(name, ()))], "resolves to an address of"

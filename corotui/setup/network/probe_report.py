@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_age, format_latency, format_list
@@ -136,7 +136,7 @@ def sentence(cause: Cause, all_paths: Sequence[PathKey]) -> str:
     node = cause.region.groups[0][0]
     match cause.symptom:
         case Symptom.ADDRESS_GONE:
-            return f"{node} no longer has its address on {on}."
+            return f"{node} does not have its address on {on}."
         case Symptom.INTERFACE_DOWN:
             return f"The interface of {node} on {on} is down."
         case Symptom.NO_ROUTE:
@@ -307,12 +307,12 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             node=nodes[0] if len(nodes) == 1 else None,
             place=", ".join(f"link {link}" for link in sorted({end.link for end in ends})),
             remedies=(Remedy("repeat the probe", manual="A complete probe requires python3 or perl on every node."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     for path in observations.paths:
         if not path.transport.is_udp:
             what = f"Link {path.link} uses {path.transport.name}, but the probe can test only UDP."
-            yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}", basis=UNAUDITED)
+            yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}", basis=SEEN)
     other = [path for path in observations.paths if path.probed_port != path.port]
     if other:
         listed = format_list([f"{path.probed_port} instead of {path.port}" for path in other])
@@ -323,7 +323,7 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             why="The probe cannot detect firewall rules that affect only the cluster ports. If corosync is using "
             "the ports, its link status reveals such rules. If another program is, corosync cannot use the link "
             "on that node.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -333,7 +333,7 @@ def qnetd_findings(observations: Observations) -> Iterator[Finding]:
     errors = observations.qnetd_errors
     if server is None:
         return
-    all_failed = len(errors) == len({end.node for end in observations.ends}) > 1
+    all_failed = len(errors) == len({end.node for end in observations.ends})
     for error in dict.fromkeys(errors.values()):
         nodes = [node for node, node_error in errors.items() if node_error == error]
         yield Finding(
@@ -352,7 +352,7 @@ def qnetd_findings(observations: Observations) -> Iterator[Finding]:
                     else f"Other nodes can reach {server.host}. Check the firewall and routes on the affected nodes.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -386,17 +386,19 @@ def cause_findings(
     for cause in causes:
         affected = [path for path in paths if path.key in cause.paths]
         severity, impact = _impact(cause, timing, [path for path in paths if path not in affected])
+        links_of_cause = sorted({link for link, _ in cause.paths})
         alternative = f"Alternative explanation: {describe(cause.instead)[0]}." if cause.instead else ""
         yield Finding(
             severity,
             CODES[cause.symptom],
             sentence(cause, [path.key for path in paths]),
             node=cause.node,
-            place=", ".join(f"link {link}" for link in sorted({link for link, _ in cause.paths})),
+            place=", ".join(f"link {link}" for link in links_of_cause),
             why=" ".join(filter(None, (_owner(cause), impact, alternative))),
             evidence=tuple(_evidence(cause, affected)),
             remedies=tuple(remedies_for(cause, [pairs.path for pairs in affected], facts)),
-            basis=unaudited(cause.is_certain),
+            basis=SEEN if cause.is_certain else inferred(_capture_hint(cause, affected[0].path)),
+            links=tuple(links_of_cause),
             about=subjects_on([cause.node or ""], Part.PATH if cause.owner is Owner.FIREWALL else Part.OTHER),
         )
 
@@ -425,15 +427,15 @@ def _owner(cause: Cause) -> str:
     match cause.owner:
         case Owner.FIREWALL:
             known_by = cause.rule.location if cause.rule else "reported by its kernel"
-            if cause.is_certain:
+            if cause.is_certain and cause.rule is not None:
                 return f"The firewall on {cause.node} blocks the packets ({known_by})."
             return f"The firewall on {cause.node} probably blocks the packets ({known_by})."
         case Owner.NETWORK if cause.by:
-            return f"{cause.by} is not a cluster node, so it is a router or firewall between the nodes."
+            return f"{cause.by} is not an address of the link, so it is probably a router or a firewall."
         case Owner.NETWORK:
             return "The fault is probably between the nodes, for example in a switch, VLAN, router or security group."
         case Owner.UNKNOWN:
-            return "No firewall rule on the nodes explains this. Check the security group, switch port and cable."
+            return "corotui found no firewall rule that explains this. Check the security group, switch port and cable."
     return ""
 
 
@@ -543,7 +545,7 @@ def report_probe(
     ]
     if not causes:
         found += [
-            Finding(Severity.OK, "udp-passes", f"{_summary(path)}.", place=f"link {path.path.link}", basis=UNAUDITED)
+            Finding(Severity.OK, "udp-passes", f"{_summary(path)}.", place=f"link {path.path.link}", basis=SEEN)
             for path in pairs_by_path(observations)
             if path.pairs and path.is_verified
         ]

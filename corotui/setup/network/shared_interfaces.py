@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from itertools import combinations
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.host import parse_address
@@ -38,5 +38,5 @@ def shared_interface_findings(
             f"Links {one} and {other} use the same interface ({interfaces}) on {format_list(list(nodes), most=6)}.",
             why="One failed card, cable or switch port takes down both links.",
             remedies=(Remedy("separate the links", manual="Move one link to another network card and switch."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

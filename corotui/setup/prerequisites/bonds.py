@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.host import parse_address
 from corotui.stack.facts.gather import PROXMOX
@@ -26,14 +26,14 @@ def bond_findings(facts: Mapping[str, NodeFacts], ring_addresses: Collection[str
                     "If one port stops forwarding but keeps its carrier, the node reaches only some of its peers, "
                     "and HA can reset the whole cluster. Use active-backup, or give corosync a network card of its own."
                 )
-                yield Finding(Severity.WARNING, "bond-mode", what, node=node, why=why, basis=UNAUDITED)
+                yield Finding(Severity.WARNING, "bond-mode", what, node=node, why=why, basis=SEEN)
             elif bond.lacp_rate == "slow":
                 what = f"corosync on {node} uses {bond.name}, an LACP bond with the slow rate."
                 why = (
                     "A failed port is detected after 90 s, but the HA watchdog resets a node after 60 s. Set "
                     "`bond-lacp-rate fast` in /etc/network/interfaces, and set the fast rate on the switch."
                 )
-                yield Finding(Severity.WARNING, "bond-lacp-slow", what, node=node, why=why, basis=UNAUDITED)
+                yield Finding(Severity.WARNING, "bond-lacp-slow", what, node=node, why=why, basis=SEEN)
 
 
 def _bonds_in_use(facts: NodeFacts, ring_addresses: Collection[str]) -> list[Interface]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Install
 from corotui.setup.prerequisites.distributions import BuildDependency, all_dependencies, is_too_old
@@ -76,7 +76,7 @@ def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Findi
                     manual="Install gcc, make, pkg-config, and the zlib and NSS headers.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         return
     if is_too_old(node_facts.os):
@@ -87,7 +87,7 @@ def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Findi
             "8 or later.",
             node=node,
             remedies=(Remedy("use the distribution's packages", node, manual=USE_PACKAGES),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         return
     absent = missing_packages(node_facts)
@@ -99,7 +99,7 @@ def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Findi
             "the build.",
             node=node,
             remedies=(Remedy(f"install the build tools on {node}", node, install_packages(node_facts, absent)),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -114,5 +114,5 @@ def unsigned_findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                 f"{node} installs only signed packages ({node_facts.signature_rule}), and built packages are unsigned.",
                 node=node,
                 remedies=(Remedy("use the distribution's packages", node, manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )

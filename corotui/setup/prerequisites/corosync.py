@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import ServiceManager, command, restore_labels
 from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
@@ -69,9 +69,7 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
             why = ""
             if not commands:
                 why = f"corotui does not know of a corosync package for {facts.os.name or 'this distribution'}."
-            return Finding(
-                Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,), basis=UNAUDITED
-            )
+            return Finding(Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,), basis=SEEN)
         case InstallMethod.SOURCE:
             return Finding(
                 Severity.INFO,
@@ -79,7 +77,7 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
                 what,
                 node=node,
                 why="It will be built from source and installed.",
-                basis=UNAUDITED,
+                basis=SEEN,
             )
         case InstallMethod.PRESENT:
             manual = 'Install corosync manually, or set method = "package" or "source" under [install] in cluster.toml.'
@@ -90,7 +88,7 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
                 node=node,
                 why='cluster.toml expects corosync to be installed already (method = "present").',
                 remedies=(Remedy(f"install corosync on {node}", node, manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -115,7 +113,7 @@ def _without_pacemaker(node: str, facts: NodeFacts) -> Finding:
                 else "Install Pacemaker manually, or remove `pacemaker` from [install] in cluster.toml.",
             ),
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -140,7 +138,7 @@ def _broken(node: str, facts: NodeFacts) -> Finding:
         why=f"The library {library[1]} was not found." if library else "",
         evidence=(Evidence(output, node, "corosync -v"),) if output else (),
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -154,7 +152,7 @@ def _masked(node: str, facts: NodeFacts) -> Iterator[Finding]:
             node=node,
             why="An interrupted installation may have left it masked.",
             remedies=(Remedy(f"unmask corosync on {node}", node, unmask),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -166,16 +164,16 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "corosync-too-old",
             f"corosync {corosync.version} on {node} is too old. corotui requires 1.4 or later.",
             node=node,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if corosync.service.load == "not-found" and facts.service_manager:
         yield Finding(
             Severity.WARNING,
             "corosync-service-missing",
-            f"corosync is installed on {node} but has no service, so it will not start at boot.",
+            f"corosync is installed on {node} but has no service.",
             node=node,
-            why=f"{facts.service_manager} has no corosync service. corosync may have been built without one.",
-            basis=UNAUDITED,
+            why=f"{facts.service_manager} cannot start corosync at boot. The build may not include a service.",
+            basis=SEEN,
         )
     if corosync.crypto == ():  # `corosync -v` prints an empty list of crypto models
         commands = install_packages(facts, ("libknet1-crypto-nss-plugin",)) if facts.os.family != "debian" else ()
@@ -192,7 +190,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     manual="" if commands else "Install or build libknet with NSS or OpenSSL.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if corosync.running and has_sample_conf(facts):
         yield Finding(
@@ -201,7 +199,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             f"{node} is running the package's default configuration (one node, 127.0.0.1). The rollout will "
             "replace it.",
             node=node,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     elif corosync.running:
         name = _conf_value(corosync.conf, "cluster_name")
@@ -214,17 +212,18 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.INFO,
             "corosync-running",
-            f"corosync {corosync.version} is already running on {node} ({cluster}).",
+            f"corosync is already running on {node} ({cluster}). Version {corosync.version} is installed.",
             node=node,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if corosync.running > 1:
         yield Finding(
             Severity.WARNING,
             "corosync-runs-twice",
-            f"{corosync.running} corosync processes are running on {node}. At least one was started manually.",
+            f"{corosync.running} corosync processes are running on {node}.",
             node=node,
-            basis=UNAUDITED,
+            why="One of them may have been started manually, or may belong to a container.",
+            basis=SEEN,
         )
     yield from _log_directory(node, facts)
 
@@ -243,9 +242,10 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "log-directory-missing",
-            f"corosync cannot start on {node} because its configured log directory {directory} does not exist.",
+            f"The log directory {directory}, which corosync.conf names, does not exist on {node}.",
             node=node,
             place=directory,
+            why="corosync does not start without it, unless its service creates the directory.",
             remedies=(
                 Remedy(
                     f"create {directory} on {node}",
@@ -254,7 +254,7 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     verify=command("test", "-d", directory),
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -280,14 +280,14 @@ def _versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             "corosync-series-differ",
             f"The nodes have different major versions of corosync and cannot form a cluster ({listed}).",
             why="corosync 1, 2 and 3 use incompatible network protocols.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     else:
         yield Finding(
             Severity.WARNING,
             "corosync-versions-differ",
             f"The nodes have different versions of corosync ({listed}).",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.commands import command, quote, restore_labels
 from corotui.cluster.finding import HOST_FIREWALL, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -39,6 +39,7 @@ _ZONE = regex(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
 _IPTABLES_OF_FAMILY = {"ip": "iptables", "ip6": "ip6tables"}
 _IPTABLES_TABLES = ("filter", "raw", "mangle", "security")
 _IPTABLES_CHAINS = frozenset({"PREROUTING", "INPUT", "OUTPUT", "POSTROUTING"})
+_MAY_BLOCK = inferred("Run `corotui network --prove`. The firewall blocks nothing if the test packets arrive.")
 
 PortRange = tuple[int, int]
 """A range of UDP ports, as the first and the last port."""
@@ -98,7 +99,7 @@ def findings(
                 else f"The cluster uses {_udp(ports)}. A node that receives no packets cannot join and logs no error.",
                 evidence=(Evidence(blocked.rule, node, blocked.location),),
                 remedies=(blocked.remedy,) if blocked.remedy else (),
-                basis=unaudited(blocked.certain),
+                basis=SEEN if blocked.certain else _MAY_BLOCK,
                 is_dormant=blocked.replies_pass and knet,
             )
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address
 from statistics import median_low
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import NOT_ROOT, Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import beyond_limits, hung_tools
@@ -62,15 +62,15 @@ def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
                     manual="Log in as root, or turn on sudo with `corotui set-login --sudo`.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if not facts.service_manager and facts.has_read(Topic.SERVICE):
         yield Finding(
             Severity.WARNING,
             "service-manager-unknown",
-            f"{node} has neither systemd nor SysV init, so corosync will not start at boot.",
+            f"{node} has neither systemd nor SysV init, so corotui cannot make corosync start at boot.",
             node=node,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -83,17 +83,16 @@ def _services(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "resources.",
             node=node,
             why="A rollout that restarts corosync either keeps the resources running or prompts first.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     yield from _managers(node, facts)
     if facts.selinux == "enforcing":
         yield Finding(
             Severity.INFO,
             "selinux-enforcing",
-            f"SELinux is enforcing on {node}. The default policy works, but files in non-standard locations "
-            "need an SELinux label.",
+            f"SELinux is enforcing on {node}. Files in non-standard locations need an SELinux label.",
             node=node,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -125,7 +124,7 @@ def _managers(node: str, facts: NodeFacts) -> Iterator[Finding]:
         if manager in _MANAGERS:
             what, why = _MANAGERS[manager]
             yield Finding(
-                Severity.INFO, f"managed-by-{manager}", what.format(node=node), node=node, why=why, basis=UNAUDITED
+                Severity.INFO, f"managed-by-{manager}", what.format(node=node), node=node, why=why, basis=SEEN
             )
 
 
@@ -152,7 +151,7 @@ def _ports(node: str, facts: NodeFacts, ports: Collection[int]) -> Iterator[Find
             remedies=(
                 Remedy(f"free UDP {use.port} on {node}", node, manual=f"Stop {holder}, or choose another port."),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -177,7 +176,7 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
             node=node,
             place=disk.path,
             remedies=(Remedy(f"make {disk.path} writable on {node}", node, manual="Check dmesg and /etc/fstab."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
         return
     minimum, recommended = limits
@@ -189,11 +188,11 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR if disk.free < minimum else Severity.WARNING,
             "disk-room",
-            f"{disk.path} on {node} has only {disk.free / MIB:.0f} MiB free; corosync needs {recommended // MIB} MiB.",
+            f"{disk.path} on {node} has only {disk.free / MIB:.0f} MiB free; it should have {recommended // MIB} MiB.",
             node=node,
             place=disk.path,
             remedies=(Remedy(f"free up space in {disk.path} on {node}", node, manual=advice),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -216,15 +215,16 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
         yield Finding(
             Severity.INFO,
             "clock-not-synchronised",
-            f"No time synchronization is active on {format_list(drifting)}. The time is currently correct.",
+            f"The clock is not synchronized with a time source on {format_list(drifting)}.",
             node=drifting[0] if len(drifting) == 1 else None,
             remedies=(
                 Remedy(
                     "enable time synchronization",
-                    manual="Install chrony, unless the hypervisor or container host sets the clock.",
+                    manual="Install chrony, or check its sources with `chronyc sources`. This is not needed if the "
+                    "hypervisor or container host sets the clock.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     if len(clocks) > 1 and abs(common) > MAX_CLOCK_OFFSET_MS + 2 * slack:
         yield Finding(
@@ -233,7 +233,7 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             f"The local clock is {abs(common) / 1000:.1f} s {'behind' if common > 0 else 'ahead of'} the nodes' "
             "clocks.",
             why="Timestamps in reports come from the local clock.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -258,5 +258,5 @@ def _clock(node: str, off: float, uncertainty: float) -> Finding:
                 "`chronyc makestep` makes the clock jump, which can disrupt a database.",
             ),
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import RUNNING_CLUSTER, Finding, Remedy, Severity
 from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
 from corotui.conf.document import cluster_name, conf_nodes, parse
@@ -79,7 +79,7 @@ def _finding(node: str, conf: bytes, *, is_running: bool) -> Finding:
             what,
             node=node,
             why="A rollout will replace that file.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     manual = (
         f"Remove {node} from the list of nodes, or first remove it from that cluster. To manage that cluster instead, "
@@ -88,9 +88,9 @@ def _finding(node: str, conf: bytes, *, is_running: bool) -> Finding:
     return Finding(
         Severity.ERROR,
         RUNNING_CLUSTER,
-        f"{node} belongs to {cluster}.",
+        f"{node} has the corosync.conf of {cluster}, and corosync is running there.",
         node=node,
         why="A rollout would take the node out of that cluster, which could lose quorum or fence the node.",
         remedies=(Remedy(f"leave {node} out", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

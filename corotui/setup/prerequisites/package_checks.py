@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt, format_list
@@ -175,7 +175,7 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
             node=node,
             why=check.reason,
             evidence=evidence,
-            basis=unaudited(False),
+            basis=SEEN,
         )
     if check.is_download_error:
         update, file = _TOOLS[facts.os.package_tool]
@@ -193,7 +193,7 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
         why=check.reason,
         evidence=evidence,
         remedies=(remedy,),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -205,10 +205,10 @@ def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
                 yield unavailable(node_facts, check)
             if check.lock:
                 what = f"Another program is changing packages on {node}. The installation will wait for it."
-                yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock, basis=UNAUDITED)
+                yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock, basis=REPORTED)
             for repository in check.disabled_repositories:
                 what = f"The repository {repository} is disabled on {node}. The installation will enable it."
-                yield Finding(Severity.INFO, "repository-disabled", what, node=node, basis=UNAUDITED)
+                yield Finding(Severity.INFO, "repository-disabled", what, node=node, basis=REPORTED)
 
 
 def describe_enabling(facts: Sequence[NodeFacts]) -> Iterator[str]:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.stack.power.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason
 
 _MOST_NAMES = 4
 _MOST_EVIDENCE = 6
-_FAILURE_EFFECT = "This would make the fencing of {targets} fail."
+_FAILURE_EFFECT = "This can make the fencing of {targets} fail."
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,12 +27,12 @@ class _Wording:
 _WORDINGS = {
     PowerReason.CREDENTIALS: _Wording(
         "fence-credentials",
-        "The login to {devices} is rejected from {nodes}",
+        "The login to {devices} fails from {nodes}",
         "Correct the user name or the password, and check that the account is not locked.",
     ),
     PowerReason.PERMISSION: _Wording(
         "fence-credentials",
-        "The account of {devices} lacks a privilege",
+        "{devices} denies a request from {nodes}",
         "Allow the account to read and switch the power, or request a lower privilege level.",
     ),
     PowerReason.SECRET_MISSING: _Wording(
@@ -67,8 +67,8 @@ _WORDINGS = {
     ),
     PowerReason.PLUG: _Wording(
         "fence-plug",
-        "The plug of {targets} does not exist on {devices}",
-        "Map each node to the device's name for it in pcmk_host_map.",
+        "{devices} reports no plug for {targets}",
+        "Map each node to the device's name for it in pcmk_host_map, and check that the account may see it.",
     ),
     PowerReason.PARAMETERS: _Wording(
         "fence-parameters",
@@ -98,8 +98,8 @@ _WORDINGS = {
         "fence-reports-off",
         "According to {devices}, the power of {targets} is off",
         "Correct the address or the plug.",
-        "A node that is running cannot be off, so the device controls another machine. Fencing would report success"
-        " while the node keeps running.",
+        "A node that is running cannot be off, so the device probably controls another machine. Fencing would then"
+        " report success while the node keeps running.",
     ),
     PowerReason.SHARED_PLUG: _Wording(
         "fence-plug-shared",
@@ -163,9 +163,7 @@ def power_findings(matrix: PowerMatrix) -> tuple[Finding, ...]:
 
 def not_queried(reason: str) -> Finding:
     """Return the finding for a cluster whose fence devices could not be queried at all."""
-    return Finding(
-        Severity.WARNING, "fence-not-queried", "The fence devices were not queried.", why=reason, basis=UNAUDITED
-    )
+    return Finding(Severity.WARNING, "fence-not-queried", "The fence devices were not queried.", why=reason, basis=SEEN)
 
 
 def _finding(problem: PowerProblem) -> Finding:
@@ -189,7 +187,7 @@ def _finding(problem: PowerProblem) -> Finding:
         why=why,
         evidence=tuple(_evidence(problem.cells))[:_MOST_EVIDENCE],
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=REPORTED if any(cell.message for cell in problem.cells) else SEEN,
     )
 
 

@@ -536,10 +536,11 @@ def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> 
     [
         ([], 5.0, ["large-packets-lost"], True),
         ([], 90.0, [], True),  # the fault may have cleared
-        ([finding("path-mtu-small")], 90.0, ["path-mtu-small"], True),
+        ([finding("path-mtu-small")], 90.0, ["path-mtu-small"], False),
         ([finding("path-mtu-small")], 900.0, ["path-mtu-small"], False),
         ([finding("path-mtu-small", "node1")], 90.0, ["path-mtu-small"], False),
-        ([finding("settling", None)], 90.0, ["large-packets-lost"], True),
+        ([finding("settling", None)], 5.0, ["large-packets-lost"], True),
+        ([finding("settling", None)], 90.0, ["settling"], False),
         (
             [finding("host-firewall", certain=True)],
             5.0,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import unaudited
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, UNEXPLAINED, Evidence, Finding, Severity
 from corotui.diagnosis.doctor.assess.details import MAX_EVIDENCE
 from corotui.monitor.links import LINK_DOWN
@@ -22,29 +21,30 @@ _PROBE_EXPIRED = 600.0
 def with_probe(findings: Sequence[Finding], probed: Sequence[Finding], age: float) -> tuple[Finding, ...]:
     """Merge the results of a network probe that ran `age` seconds ago into the findings.
 
-    A probe result becomes evidence for a finding about packet loss, and replaces a finding that has no cause. It is
-    added as a separate finding only if the probe is recent and the node has no other error or warning.
+    A probe result becomes dated evidence for a finding about the same path, and never makes that finding certain. A
+    recent result also replaces a finding that has no cause, or is added if the node has no other error or warning.
     """
     problems = [result for result in probed if result.severity in _PROBLEM_SEVERITIES] if age <= _PROBE_EXPIRED else []
-    merged = [_confirmed(finding, problems, age) for finding in findings]
+    merged = [_with_result(finding, problems, age) for finding in findings]
     if age <= _PROBE_CURRENT:
         existing = [finding for finding in merged if finding.severity in _PROBLEM_SEVERITIES]
         merged += [result for result in problems if not any(_may_share_node(finding, result) for finding in existing)]
     return tuple(merged)
 
 
-def _confirmed(finding: Finding, probed: Sequence[Finding], age: float) -> Finding:
-    found = next((result for result in probed if _may_share_node(finding, result)), None)
+def _with_result(finding: Finding, probed: Sequence[Finding], age: float) -> Finding:
+    found = next((result for result in probed if _may_share_path(finding, result)), None)
     if found is None or finding.code not in _PACKET_CODES | _NO_CAUSE_CODES:
         return finding
-    if finding.code in _NO_CAUSE_CODES:
+    if finding.code in _NO_CAUSE_CODES and age <= _PROBE_CURRENT:
         return replace(found, evidence=(*found.evidence, *finding.evidence)[:MAX_EVIDENCE])
     evidence = Evidence(found.what, found.node, f"corotui network --prove, {age:.0f} s ago")
-    return replace(
-        finding,
-        evidence=(evidence, *finding.evidence)[:MAX_EVIDENCE],
-        basis=unaudited(finding.certain or found.certain),
-    )
+    return replace(finding, evidence=(evidence, *finding.evidence)[:MAX_EVIDENCE])
+
+
+def _may_share_path(finding: Finding, probed: Finding) -> bool:
+    has_other_links = bool(finding.links and probed.links) and set(finding.links).isdisjoint(probed.links)
+    return _may_share_node(finding, probed) and not has_other_links
 
 
 def _may_share_node(finding: Finding, probed: Finding) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock, format_list
 from corotui.conf.constants import AUTHKEY_PATH
@@ -43,16 +43,17 @@ def _discards(context: DiagnosisContext) -> Iterator[_Discard]:
     for node in context.nodes:
         for problem in logged_problems(node) if node.processes else ():
             if problem.is_ongoing and problem.message and problem.message.discards:
-                address = _source_address(problem.subject)
-                yield _Discard(problem, address, _owner(context, address))
+                address = source_address(problem.subject)
+                yield _Discard(problem, address, owner_of(context, address))
 
 
-def _source_address(text: str) -> IpAddress | None:
+def source_address(text: str) -> IpAddress | None:
     """Parse the "ADDRESS:PORT" of knet's messages, which has no brackets around an IPv6 address."""
     return parse_address(text.rpartition(":")[0].strip("[]")) or parse_address(text)
 
 
-def _owner(context: DiagnosisContext, address: IpAddress | None) -> str:
+def owner_of(context: DiagnosisContext, address: IpAddress | None) -> str:
+    """Return the node that has the address, or that has it in the nodelist, and otherwise ""."""
     for node in context.nodes if address is not None else ():
         if address in addresses_of(node) or address in _link_addresses(context, node.name):
             return node.name
@@ -107,7 +108,13 @@ def undecrypted(context: DiagnosisContext) -> Iterator[Finding]:
             yield _old_key(context, stale, fresh, discards)
             return
     outsider = context.node(isolated[0]) if len(isolated) == 1 else None
-    sides = f"{outsider.name} and the other nodes" if outsider else _receivers(discards)
+    # Without an address, the message may be about a host outside the cluster.
+    what = f"corosync on {_receivers(discards)} cannot decrypt some of the packets that it receives."
+    why = "If they come from a node, the daemons have probably loaded different keys or ciphers."
+    if any(discard.sender for discard in discards):
+        why = "The packets arrive, so the daemons have probably loaded different keys or ciphers."
+        if outsider is not None:
+            what = f"corosync cannot decrypt the packets between {outsider.name} and the other nodes."
     manual = (
         "Compare the key files, including one that totem.keyfile names, and the crypto options on all nodes. "
         "Then restart corosync on the nodes that have not loaded them."
@@ -115,13 +122,12 @@ def undecrypted(context: DiagnosisContext) -> Iterator[Finding]:
     yield Finding(
         Severity.ERROR,
         "packets-undecrypted",
-        f"corosync cannot decrypt the packets between {sides}. The daemons have loaded different keys or ciphers.",
+        what,
         node=outsider.name if outsider else None,
-        why="The packets arrive, so the network is not the cause. corosync keeps the key that it read at its start, "
-        "even if the file has changed since.",
+        why=f"{why} corosync keeps the key that it read at its start, even if the file has changed since.",
         evidence=_evidence(discards),
         remedies=(Remedy("load the same key on all nodes", manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -134,18 +140,17 @@ def _old_key(
     return Finding(
         Severity.ERROR,
         KEY_NOT_LOADED,
-        f"The authkey was replaced, but corosync on {old} still uses the old key "
-        f"and cannot decrypt packets from {new}.",
+        f"The authkey on {old} is newer than the running corosync, which cannot decrypt packets from {new}.",
         place=AUTHKEY_PATH,
-        why=f"corosync reads the key when it starts, and only {new} started after the change. The packets arrive, so "
-        "the network is not the cause.",
+        why=f"corosync reads the key when it starts, and only {new} started after the change. The other daemons "
+        "probably still use the old key.",
         evidence=(
             *_evidence(discards),
             *times,
             *(Evidence("corosync started after the authkey changed", name, "stat") for name in fresh),
         ),
         remedies=(load_key_remedy(context, stale),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -185,9 +190,18 @@ def rejected(context: DiagnosisContext) -> Iterator[Finding]:
 def _wrong_source(context: DiagnosisContext, sender: NodeEvidence, discards: Sequence[_Discard]) -> Finding:
     address = discards[0].address
     rules = translations(context, sender)
-    what = f"Packets from {sender.name} arrive with the source address {address}, so corosync rejects them."
-    if rules:
+    what = f"Packets from {sender.name} arrive with the source address {address}, and corosync rejects them."
+    basis = REPORTED
+    if any(str(address) in rule.partition(" to ")[2].split() for rule in rules):
         what = f"A NAT rule on {sender.name} changes the source address to {address}, so corosync rejects the packets."
+        basis = SEEN
+    elif not discards[0].sender:
+        basis = inferred(
+            f"Run `tcpdump -eni any host {address}` on {discards[0].problem.node}. The packets are those of "
+            f"{sender.name} if they have its MAC address, or if they end when corosync stops there."
+        )
+    elif rules:
+        what += f" {sender.name} has a NAT rule for this traffic."
     manual = (
         "Exempt the cluster's UDP ports from masquerading and source NAT, on the node and on any router. "
         "Then delete their tracked connections with `conntrack -D -p udp`."
@@ -201,7 +215,7 @@ def _wrong_source(context: DiagnosisContext, sender: NodeEvidence, discards: Seq
         why="knet accepts packets on a link only from the address that the nodelist has for that link.",
         evidence=(*(Evidence(rule, sender.name, "nft list ruleset") for rule in rules[:2]), *_evidence(discards)),
         remedies=(Remedy(f"keep the source address of {sender.name}", sender.name, manual=manual),),
-        basis=unaudited(bool(rules) or discards[0].address in addresses_of(sender)),
+        basis=basis,
     )
 
 
@@ -209,9 +223,9 @@ def _old_address(context: DiagnosisContext, sender: NodeEvidence, discards: Sequ
     receivers = [node for node in context.nodes if node.name in {discard.problem.node for discard in discards}]
     uses_names = any(parse_address(text) is None for text in context.reference_addresses(sender.name).values())
     edited = [node for node in receivers if uses_names and node.loaded.may_differ_since_start("corosync", HOSTS_PATH)]
-    reason = f"The running daemon expects another address for {sender.name}."
+    what = f"corosync on {_receivers(discards)} rejects the packets from {sender.name} ({discards[0].address})."
     if edited:
-        reason = f"{HOSTS_PATH} changed after corosync resolved the name of {sender.name}."
+        what += f" {HOSTS_PATH} has changed since corosync started."
     manual = (
         f"Compare the addresses in `corosync-cfgtool -n` on {receivers[0].name} with corosync.conf. "
         "Restart corosync, one node at a time, where they differ."
@@ -219,14 +233,14 @@ def _old_address(context: DiagnosisContext, sender: NodeEvidence, discards: Sequ
     return Finding(
         link_severity(context, sender),
         "packets-rejected",
-        f"corosync on {_receivers(discards)} rejects the packets from {sender.name} ({discards[0].address}). {reason}",
+        what,
         node=sender.name,
         place=str(discards[0].address),
-        why="The packets arrive, so the network is not the cause. corosync resolves names when it starts, and a "
-        "reload does not change the address of a link.",
+        why=f"The running daemon probably expects another address for {sender.name}. corosync resolves names when "
+        "it starts, and a reload does not change the address of a link.",
         evidence=_evidence(discards),
         remedies=(Remedy(f"load the current address of {sender.name}", manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -251,12 +265,11 @@ def foreign_packets(context: DiagnosisContext) -> Iterator[Finding]:
     yield Finding(
         Severity.WARNING,
         "foreign-packets",
-        f"A host that is not in the nodelist keeps sending corosync packets to {_receivers(strangers)} "
-        f"from {addresses}.",
+        f"corosync on {_receivers(strangers)} keeps discarding packets from outside the nodelist ({addresses}).",
         place=str(strangers[0].address),
-        why="The sender is usually a clone of a node, a removed node that still runs corosync, or another cluster "
-        "with a copy of corosync.conf. corosync discards the packets, but a clone may run the same services.",
+        why="The sender is usually a clone of a node, a removed node that still runs corosync, another cluster "
+        "with a copy of corosync.conf, or a node behind NAT. A clone may run the same services.",
         evidence=_evidence(strangers),
         remedies=(Remedy(f"stop corosync on {addresses}", privileged=False, manual=manual),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )

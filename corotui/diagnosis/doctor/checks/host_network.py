@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -52,12 +52,12 @@ def netmask_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
         if own is None or not excluded:
             continue
         usual = next(iter(excluded.values())).prefix
-        manual = f"Change the address of {interface} on {node.name} to {ip}/{usual}. {_PERSIST}"
+        manual = f"If the peers' netmask is right, change the address of {interface} to {ip}/{usual}. {_PERSIST}"
         yield Finding(
             link_severity(context, node),
             "masks-differ",
-            f"{interface} on {node.name} has the netmask /{own.prefix} instead of /{usual}, so {node.name} cannot "
-            f"reach {format_list([*excluded], most=4)} on link {link}.",
+            f"{interface} on {node.name} has the netmask /{own.prefix}, not /{usual}, which excludes "
+            f"{format_list([*excluded], most=4)} on link {link}.",
             place=interface,
             why="The kernel does not send packets directly to an address that is outside the subnet, or that is the "
             "subnet's broadcast address.",
@@ -68,7 +68,7 @@ def netmask_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
             remedies=(Remedy(f"correct the netmask of {interface} on {node.name}", node.name, manual=manual),),
             about=(Subject(Part.ADDRESS, node.name),),
             breaks=(Subject(Part.SUBNET, node.name), Subject(Part.LOAD, node.name), *hung_daemons(context)),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -97,16 +97,16 @@ def static_neighbor(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         yield Finding(
             link_severity(context, node),
             "neighbor-static",
-            f"{node.name} has a static ARP (neighbor) entry with the wrong MAC address for {name} ({ip}).",
+            f"{node.name} has a static ARP (neighbor) entry for {name} ({ip}) that differs from its MAC address.",
             place=str(ip),
-            why="The kernel never updates a permanent entry, so the packets go to a MAC address that the peer does "
-            "not have.",
+            why="The kernel never updates a permanent entry. The packets are lost, unless that MAC address belongs to "
+            "a router.",
             evidence=(
                 Evidence(f"{ip} lladdr {mac} PERMANENT", node.name, "ip neigh"),
                 Evidence(f"{holder.name} of {name} has the MAC address {holder.mac}", None, "ip link"),
             ),
             remedies=(Remedy(f"delete the entry for {ip} on {node.name}", node.name, manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -125,14 +125,14 @@ def address_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
             manual = f"Move {ip} from {name} to {master.name}, or remove {name} from {master.name}."
         elif str(ip) in state.duplicate_addresses:
             code = "address-twice"
-            what = f"{node.name} cannot use {ip}, because duplicate address detection found it on another host."
-            why = "The kernel keeps the address on the interface, but does not send or receive with it."
+            what = f"{node.name} cannot use {ip}, because duplicate address detection has failed."
+            why = "Usually, another host has the address. The kernel does not send or receive with it."
             evidence = Evidence(f"{ip} is marked dadfailed", node.name, "ip -6 addr")
             manual = f"Remove {ip} from the other host, then delete the address from {name} and add it again."
         elif uses_arp and name in state.without_arp:
             code = "arp-disabled"
             what = f"ARP is disabled on {name} of {node.name}."
-            why = "The nodes cannot learn each other's MAC addresses."
+            why = "The nodes cannot learn each other's MAC addresses, unless they have static entries."
             evidence = Evidence(f"{name} has the flag NOARP", node.name, "ip link")
             manual = f"Run `ip link set dev {quote(name)} arp on` on {node.name}."
         elif uses_arp and ip.version == 4 and state.ignores_arp(name):
@@ -145,9 +145,7 @@ def address_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
             continue
         remedy = Remedy(f"make {ip} reachable on {node.name}", node.name, manual=f"{manual} {_PERSIST}")
         severity = link_severity(context, node)
-        yield Finding(
-            severity, code, what, place=name, why=why, evidence=(evidence,), remedies=(remedy,), basis=UNAUDITED
-        )
+        yield Finding(severity, code, what, place=name, why=why, evidence=(evidence,), remedies=(remedy,), basis=SEEN)
 
 
 def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -165,7 +163,7 @@ def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
             what = f"{name} on {node.name} {fault}, so {top} ({stack.describe(top)}) cannot carry link {link}."
             remedy = port_remedy(node, stack.by_name[name])
         else:
-            what = f"{top} on {node.name} has no port to the network, so it cannot carry link {link}."
+            what = f"{top} on {node.name} has no port to the network, and link {link} is down."
             manual = f"Attach the network card with `ip link set dev INTERFACE master {quote(top)}`. {_PERSIST}"
             remedy = Remedy(f"add a port to {top} on {node.name}", node.name, manual=manual)
         evidence = [Evidence(f"{name} {fault}", node.name, "ip -d link") for name, fault in faults.items()]
@@ -177,7 +175,7 @@ def port_down(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
             evidence=(*evidence, Evidence(f"{top} is a {stack.describe(top)}", node.name, "ip -d link")),
             remedies=(remedy,),
             links=(link,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -232,7 +230,7 @@ def bond_degraded(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
                     place=name,
                     evidence=(Evidence(f"{name} {fault}", node.name, "ip -d link"),),
                     remedies=(port_remedy(node, stack.by_name[name]),),
-                    basis=UNAUDITED,
+                    basis=SEEN,
                 )
 
 
@@ -244,10 +242,12 @@ def traffic_control(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         for name in stack.layers(top):
             if name in state.filter_drops:
                 kind = "filter"
+                effect = "has dropped packets"
                 text = f"the filter has dropped {state.filter_drops[name]:,} packets"
                 show = f"tc -s filter show dev {name} ingress"
             elif _HARMFUL_QDISC.search(state.shapers.get(name, "")):
                 kind = "qdisc"
+                effect = "is set to drop or hold packets"
                 text = state.shapers[name]
                 show = f"tc -s qdisc show dev {name}"
             else:
@@ -256,12 +256,12 @@ def traffic_control(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
             yield Finding(
                 link_severity(context, node),
                 "traffic-control",
-                f"A traffic control (tc) {kind} on {name} of {node.name} drops packets, and link {link} is down.",
+                f"A traffic control (tc) {kind} on {name} of {node.name} {effect}, and link {link} is down.",
                 place=name,
-                why="Traffic control acts outside the firewall, so the firewall's rules do not show it.",
+                why="It is the cause if it applies to cluster traffic. The firewall's rules do not show it.",
                 evidence=(Evidence(text, node.name, show),),
                 remedies=(Remedy(f"stop dropping cluster traffic on {name}", node.name, manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -274,26 +274,27 @@ def conntrack_full(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fi
         yield Finding(
             link_severity(context, node),
             "conntrack-full",
-            f"The connection tracking table on {node.name} is full, so the kernel drops packets.",
-            why="corosync's packets are dropped whenever their entry has expired or was evicted.",
+            f"The connection tracking table on {node.name} is {count * 100 // limit}% full.",
+            why="While it is full, the kernel drops packets that need a new entry, including those of corosync.",
             evidence=(Evidence(f"{count:,} of {limit:,} entries", node.name, "sysctl net.netfilter"),),
             remedies=(Remedy(f"enlarge the connection tracking table on {node.name}", node.name, manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
 def cpu_limited(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`cpu-limited`: a drop-in file gives corosync a small share of a CPU."""
-    quotas = [(line, int(match[1])) for line in node.drop_ins if (match := _CPU_QUOTA.search(line))]
-    if quotas and quotas[-1][1] < _MIN_CPU_QUOTA:
-        line, percent = quotas[-1]
+    # The last assignment counts, and an empty one removes the quota.
+    line = next((line for line in reversed(node.drop_ins) if "CPUQuota=" in line), "")
+    quota = _CPU_QUOTA.search(line)
+    if quota and int(quota[1]) < _MIN_CPU_QUOTA:
         manual = f"Remove CPUQuota from {line.partition(': ')[0]}, then run `systemctl daemon-reload`."
         yield Finding(
             Severity.WARNING,
             "cpu-limited",
-            f"corosync.service on {node.name} is limited to {percent}% of a CPU (CPUQuota).",
+            f"A drop-in file on {node.name} limits corosync.service to {quota[1]}% of a CPU (CPUQuota).",
             why="The kernel pauses corosync whenever the quota is used up, which delays the token.",
             evidence=(Evidence(line, node.name, "systemctl cat corosync"),),
             remedies=(Remedy(f"remove the CPU quota on {node.name}", node.name, manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

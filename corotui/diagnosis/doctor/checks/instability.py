@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -40,9 +40,9 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             Severity.WARNING,
             RECENTLY_LOST,
             f"From {format_clock(series.at)}, {describe_disturbance(series).text}.",
-            why="A node kept joining and leaving, for example because it has an outdated corosync.conf.",
+            why="Usually, a node keeps joining and leaving, for example because it has an outdated corosync.conf.",
             remedies=(_investigation(series.at),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -70,12 +70,12 @@ def _lost_node(name: str, absences: Sequence[Disturbance], losses: Sequence[Dist
         RECENTLY_LOST,
         " ".join(sentences),
         node=name,
-        why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
+        why="This happens if a node's network, machine or corosync does not respond within the token timeout.",
         evidence=_evidence(failures),
         remedies=(_investigation(failures[-1].at),),
         breaks=(Subject(Part.RESTARTS, name),),
         at=failures[-1].at,
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -134,11 +134,12 @@ def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
         f"The connection over {place} {state}: {_when(link.failures).removesuffix(',')}.",
         node=link.nodes[0] if len(link.nodes) == 1 else None,
         place=place,
-        why="A cable, a switch port or an interface is faulty, or a tool keeps reconfiguring the interface.",
+        why="knet logs these failures without their cause. Any interruption of its pings counts, whether in the "
+        "network or on a node.",
         evidence=_evidence(link.failures),
         remedies=(measure_loss(),),
         about=subjects_on(ends, Part.LINK_STABILITY),
         breaks=subjects_on(down_now, Part.INTERFACE) if link.is_ongoing else (),
         links=() if link.link is None else (link.link,),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import SEEN, Basis, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -194,8 +194,7 @@ def _dead_switch(context: DiagnosisContext, ends: Sequence[_DeadEnd]) -> Finding
     if any(end.lost is not None for end in ends):
         what = f"{subject} no carrier on {where}, and link {link} has lost its addresses."
         why += f" {_REMOVED}"
-    is_identified = all(end.is_identified for end in ends)
-    if not is_identified:
+    if not all(end.is_identified for end in ends):
         manual += f" If link {link} uses another interface, restore its addresses there."
     return Finding(
         min((_severity(context, end) for end in ends), key=lambda severity: severity.rank),
@@ -205,7 +204,7 @@ def _dead_switch(context: DiagnosisContext, ends: Sequence[_DeadEnd]) -> Finding
         why=why,
         evidence=tuple(_state(end) for end in ends),
         remedies=(Remedy(f"check the switch of link {link}", privileged=False, manual=manual),),
-        basis=unaudited(is_identified),
+        basis=_basis(ends),
         about=subjects_on(nodes, Part.INTERFACE),
         breaks=(*subjects_on(nodes, Part.PORT, Part.INTERFACE), *_effects(context, ends)),
         links=(link,),
@@ -242,10 +241,20 @@ def _dead_interface(context: DiagnosisContext, end: _DeadEnd, ip: IpAddress) -> 
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        basis=unaudited(end.is_identified),
+        basis=_basis([end]),
         breaks=_effects(context, [end]),
         links=(end.link,),
     )
+
+
+def _basis(ends: Sequence[_DeadEnd]) -> Basis:
+    for end in ends:
+        if not end.is_identified:
+            return inferred(
+                f"Find the address in the network configuration of {end.node.name}, for example with "
+                f"`grep -rF {end.lost} /etc`. This is the cause if the address belongs to {end.names}."
+            )
+    return SEEN
 
 
 def _bring_up(context: DiagnosisContext, end: _DeadEnd, disabled: Interface, ip: IpAddress) -> Remedy:

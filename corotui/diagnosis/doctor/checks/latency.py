@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency
 from corotui.cluster.subject import Part, Subject
@@ -64,18 +64,27 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR if is_apart else Severity.WARNING,
             LATENCY_HIGH,
-            f"The latency on {outage.name} is {format_latency(worst)}. The link is probably saturated.",
+            f"The latency on {outage.name} is {format_latency(worst)}.",
             node=outage.node,
             place=outage.name,
-            why="Other traffic fills a queue on the path, or a node is overloaded. The delay slows every cluster "
-            "message, and knet marks the link as down if replies take longer than its ping timeout.",
+            why="Usually, other traffic saturates the link, or a node is overloaded. The delay slows every "
+            "cluster message, and knet marks the link as down if replies take longer than its ping timeout.",
             evidence=tuple(
                 Evidence(f"round trip {'-'.join(ends[1:])}: {format_latency(latency)}", name, STATS)
                 for ends in pairs
                 for name, latency in slow[ends].items()
             ),
             remedies=(Remedy(f"relieve link {outage.link}", privileged=False, manual=manual),),
-            basis=unaudited(not any(node.view.hung for node in context.nodes)),  # a stalled peer answers late too
+            basis=_basis(context, pairs[0]),
             breaks=(Subject(Part.AGREEMENT),),
             links=(outage.link,),
         )
+
+
+def _basis(context: DiagnosisContext, ends: LinkEnds) -> Basis:
+    """A stalled daemon answers late too, but its kernel still answers `ping` in time."""
+    if not any(node.view.hung for node in context.nodes):
+        return REPORTED
+    link, name, peer = ends
+    address = context.expected_address(peer, link) or peer
+    return inferred(f"Run `ping -c 10 {address}` on {name}. The link is slow if these replies take as long.")

@@ -5,16 +5,24 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from ipaddress import ip_address, ip_network
 from itertools import combinations, product
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.interfaces import is_lost_with_interface, unplugged_interfaces
-from corotui.diagnosis.doctor.checks.readdressed import ADDRESS_GONE, has_moved, is_own_address, unplugged_advice
+from corotui.diagnosis.doctor.checks.readdressed import (
+    ADDRESS_GONE,
+    RECEIVES_NOTHING,
+    has_moved,
+    is_own_address,
+    unplugged_advice,
+)
+from corotui.diagnosis.doctor.checks.shared.local_suspects import cluster_packets
 from corotui.diagnosis.doctor.checks.shared.remedies import is_being_added
 from corotui.diagnosis.doctor.checks.shared.traffic import (
     STATS,
@@ -42,13 +50,14 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.network_state import RouteResult
 from corotui.monitor.model import LinkEnds
 from corotui.patterns import regex
-from corotui.setup.prerequisites.filter_rules import Packet, read_rules
+from corotui.setup.prerequisites.filter_rules import read_rules
 from corotui.setup.prerequisites.firewalls import FirewallBlock, find_blocks
 from corotui.stack.facts.interface_stack import stack_of
 from corotui.stack.facts.model import IpAddress, NodeFacts
 
 _PACKETS = regex(r"\bcounter packets (\d{1,19})\b")
 _REFUSING_RULE = regex(r"\b(?:blackhole|unreachable|prohibit)\b")
+_RULE_DESTINATION = regex(r"\bto (\S+)")
 _REFUSING_ROUTES = {
     "Invalid argument": " A blackhole route discards the packets.",
     "Permission denied": " A prohibit route rejects the packets.",
@@ -84,13 +93,13 @@ def address_gone(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
         yield Finding(
             Severity.ERROR if len(links) == 1 else link_severity(context, node),
             ADDRESS_GONE,
-            f"{node.name} no longer has {ip}, its address on link {link}.",
+            f"{node.name} does not have {ip}, its address on link {link}.",
             place=str(ip),
-            why="corosync keeps running and logs no error, but receives no packets on this link.",
+            why=RECEIVES_NOTHING,
             evidence=tuple(evidence),
             remedies=(_restore_address(context, node, ip),),
             links=(link,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -151,7 +160,7 @@ def _address_instructions(node: NodeEvidence, ip: IpAddress, missing_interface: 
         if all(address.ip.is_link_local for address in interface.addresses)
     ]
     if missing_interface and unconfigured:
-        return f"{missing_interface} was renamed to {unconfigured[0]}; update its network configuration. {steps}"
+        return f"If {missing_interface} was renamed to {unconfigured[0]}, update its network configuration. {steps}"
     return steps
 
 
@@ -171,9 +180,9 @@ def address_misplaced(context: DiagnosisContext, node: NodeEvidence) -> Iterator
         yield Finding(
             link_severity(context, node),
             "address-misplaced",
-            f"{ip} on {node.name} is assigned to {interface} instead of {expected}.",
+            f"{ip} on {node.name} is assigned to {interface}, but the other nodes use {expected} for link {link}.",
             place=str(ip),
-            why=f"The address belongs to link {link}, but {interface} carries link {sharing[0]}.",
+            why=f"{interface} also carries link {sharing[0]}. Both links work only if it is in both networks.",
             evidence=(
                 Evidence(f"{interface} has the addresses of links {sharing[0]} and {link}", node.name, "ip addr"),
                 Evidence(f"the other nodes have link {link} on {expected}", None, "ip addr"),
@@ -186,7 +195,7 @@ def address_misplaced(context: DiagnosisContext, node: NodeEvidence) -> Iterator
                     f"{expected} with `ip addr add`. Also correct the persistent network configuration.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -205,7 +214,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     refused = {text: why for text, why in node.routes.items() if text in peers}
     if not refused or not own <= addresses_of(node).keys():
         return  # a missing local address also removes the route, and is reported by `address_gone`
-    rules = [rule for rule in node.network.rules if _REFUSING_RULE.search(rule)]
+    rules = [rule for rule in node.network.rules if _may_refuse(rule, refused)]
     reason = (
         f" It has the policy rule `{rules[0]}`." if rules else _REFUSING_ROUTES.get(next(iter(refused.values())), "")
     )
@@ -226,8 +235,22 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
             ),
         ),
         links=tuple({peers[text] for text in refused}),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
+
+
+def _may_refuse(rule: str, addresses: Iterable[str]) -> bool:
+    """True if a policy rule refuses packets, and is not limited to other destinations."""
+    if not _REFUSING_RULE.search(rule):
+        return False
+    destination = _RULE_DESTINATION.search(rule)
+    if destination is None or "not" in rule.split():
+        return True
+    try:
+        network = ip_network(destination[1], strict=False)
+    except ValueError:
+        return True
+    return any(ip_address(text) in network for text in addresses)
 
 
 def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -256,14 +279,14 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             what = _describe_route(node, listed, ip, {name for name, _ in own.values()})
         manual = (
             f"Check `ip route get {ip}` and `ip route` on {node.name}. A VPN, a container network or a missing "
-            "address has changed the route. Correct the route and the configuration that creates it."
+            "address can change the route. Correct the route and the configuration that creates it."
         )
         yield Finding(
             link_severity(context, node),
             "address-twice" if ip in holders else "route-wrong",
             what,
             place=outgoing,
-            why="Cluster traffic does not take the direct path from the interface that has the node's link address.",
+            why="The link is down, and this route can be the cause.",
             evidence=(
                 *(
                     Evidence(f"{ip} ({name}) is routed through {node.ways[str(ip)]}", node.name, f"ip route get {ip}")
@@ -273,7 +296,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             ),
             remedies=(Remedy(f"correct the route from {node.name} to {listed}", node.name, manual=manual),),
             about=(Subject(Part.ROUTE, node.name),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -281,7 +304,7 @@ def _describe_route(node: NodeEvidence, peers: str, ip: IpAddress, link_interfac
     """Return the headline for a wrong route, with the policy rule or rp_filter setting that is involved."""
     route = node.network.routes.get(str(ip), RouteResult())
     outgoing = node.ways[str(ip)]
-    what = f"{node.name} routes traffic for {peers} through the wrong interface ({outgoing})."
+    what = f"{node.name} routes traffic for {peers} through {outgoing}, not through the link's interface."
     if route.gateway:
         silent = ", which does not answer" if route.gateway in node.network.unanswered_neighbors else ""
         what = f"{node.name} routes traffic for {peers} through the gateway {route.gateway} on {outgoing}{silent}."
@@ -324,11 +347,21 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
                     text = f"{interface.name} has the same MAC address as {owner} ({interface.mac})"
                     found.setdefault((node.name, owner), []).append(Evidence(text, node.name, "ip link"))
     for (name, owner), evidence in found.items():
-        if owner:
+        why = "Packets for the node can be delivered to the other machine."
+        manual = "Change the MAC address of one node, for example in its virtual machine definition."
+        if owner and not _macs(context.node(name)).isdisjoint(_macs(nodes[owner])):
             what = f"{name} and {owner} have the same MAC address."
-            manual = "Change the MAC address of one node, for example in its virtual machine definition."
+        elif owner:
+            what = f"The IP address of {name} resolves to a MAC address of {owner}."
+            why = f"The two nodes may have the same MAC address, or {owner} may answer for it with proxy ARP."
+            manual = f"Compare `ip link` on both nodes. If the MAC addresses differ, turn off proxy ARP on {owner}."
+            manual += " Otherwise, change one of them."
         else:
-            what = f"A host outside the cluster is using the IP address of {name}."
+            what = f"The IP address of {name} resolves to a MAC address that {name} does not have."
+            why = (
+                "Usually, a host outside the cluster is using that IP address, and receives the node's packets. "
+                "Proxy ARP or an outdated neighbor entry looks the same."
+            )
             manual = (
                 "Locate the host by its MAC address in the switch's tables. If it is a copy of the node, such as a "
                 "cloned virtual machine, shut it down. Otherwise give it a different IP address."
@@ -338,12 +371,19 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
             "mac-twice" if owner else "address-twice",
             what,
             node=name,
-            why="Packets for the node are delivered to the other machine.",
+            why=why,
             evidence=tuple(evidence),
             remedies=(Remedy(f"resolve the address conflict with {name}", manual=manual),),
             breaks=(Subject(Part.AGREEMENT), Subject(Part.DELIVERY)),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
+
+
+def _macs(node: NodeEvidence | None) -> set[str]:
+    """Return the MAC addresses of the interfaces that have a routable address."""
+    if node is None:
+        return set()
+    return {interface.mac for interface, _ in node.facts.routable_addresses() if interface.mac}
 
 
 def _one_sided_peers(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[int, str, IpAddress]]:
@@ -384,15 +424,17 @@ def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
             yield Finding(
                 link_severity(context, node),
                 "queue-drops",
-                f"The transmit queue of {interface} on {node.name} drops many outgoing packets.",
+                f"The transmit queue of {interface} on {node.name} has dropped "
+                f"{dropped / (sent + dropped):.0%} of the outgoing packets.",
                 place=interface,
-                why="A rate limit or queue length limit on the interface also affects cluster traffic.",
+                why="The counters cover all traffic since the queue was created. If they still rise, the queue can "
+                "drop cluster traffic too.",
                 evidence=(
                     Evidence(f"{dropped} packets dropped, {sent} sent", node.name, f"tc -s qdisc show dev {interface}"),
                 ),
                 remedies=(Remedy(f"stop limiting cluster traffic on {interface}", node.name, manual=manual),),
                 breaks=(Subject(Part.AGREEMENT, node.name), *hung_daemons(context)),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -401,31 +443,31 @@ _TRANSLATION = regex(r"^\s*(.* dport .*)\b(?:dnat|redirect|tproxy)\b.*", re.MULT
 
 def nat_redirect(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`host-firewall`: a NAT rule redirects cluster traffic, for example to a port published by a container."""
-    ports = {link_port(context, link) for link, _, _ in unreachable_peers(context, node)}
+    links = {link for link, _, _ in unreachable_peers(context, node)}
+    packets = [packet for packet in cluster_packets(context, node, links) if not packet.outgoing]
     rules = next((item.rules for item in node.facts.firewalls if item.tool == "nftables"), "")
     for match in _TRANSLATION.finditer(rules):
         conditions = read_rules("nftables", f"{match[1]}accept")
-        redirected = [
-            port for port in sorted(ports) if any(item.matches(Packet(port)) is not False for item in conditions)
-        ]
-        if redirected:
-            listed = format_list([str(port) for port in redirected])
+        ports = {packet.port for packet, rule in product(packets, conditions) if rule.matches(packet) is not False}
+        if ports:
+            listed = format_list([str(port) for port in sorted(ports)])
             manual = "Publish the container on other ports, or remove the rule. Then restart corosync on the node."
             yield Finding(
                 link_severity(context, node),
                 "host-firewall",
-                f"A NAT rule on {node.name} redirects UDP {listed} away from corosync.",
-                why="A container that publishes a port receives all incoming packets for that port.",
+                f"{node.name} has a NAT rule that redirects UDP {listed}, which corosync uses.",
+                why="If the rule applies to cluster traffic, corosync does not receive it. A container that "
+                "publishes the port creates such a rule.",
                 evidence=(Evidence(match[0].strip(), node.name, "nft list ruleset"),),
                 remedies=(Remedy(f"reserve UDP {listed} on {node.name} for corosync", node.name, manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
 def firewall_closed(context: DiagnosisContext) -> Iterator[Finding]:
     """`host-firewall`, `host-firewall-out`: a firewall rule on the node drops cluster traffic for all peers.
 
-    The finding is certain if links that are down, or knet's counters for that direction, confirm it.
+    The finding is certain if the rule is known to match, and if links that are down or counters confirm its effect.
     """
     facts = {node.name: node.facts for node in context.nodes if node.facts.taken_at}
     known = {chain[0] for chain in _blocking_rules(context, links_down(context))}
@@ -478,16 +520,18 @@ def _firewall(context: DiagnosisContext, node: NodeEvidence, blocked: FirewallBl
     if replies_pass:
         what = f"{firewall} allows {traffic} only for established connections."
     else:
-        what = f"{firewall} {'drops' if drops else 'may drop'} {traffic}."
+        what = f"{firewall} {'drops' if drops and blocked.certain else 'may drop'} {traffic}."
     if passes:
         why = (
-            "The firewall still allows established connections. The node may become isolated when the firewall "
+            "A firewall can still pass established connections. The node may become isolated when the firewall "
             "is reloaded or corosync is restarted."
         )
     elif blocked.incoming:
         why = "A node that receives no packets forms a single-node partition and logs no error."
     else:
-        why = "The other nodes receive no packets from this node, although it still receives theirs."
+        why = "A node whose packets are dropped cannot be a member, even if it receives the packets of the others."
+    # A node can be isolated for another reason, and a rule with an unknown condition can count other traffic.
+    is_seen = blocked.certain and (replies_pass or is_confirmed or (drops and has_counted))
     return Finding(
         Severity.ERROR if drops else Severity.WARNING,
         "host-firewall" if blocked.incoming else "host-firewall-out",
@@ -497,9 +541,17 @@ def _firewall(context: DiagnosisContext, node: NodeEvidence, blocked: FirewallBl
         why=why,
         evidence=tuple(evidence),
         remedies=(blocked.remedy,) if blocked.remedy else (),
-        basis=unaudited(blocked.certain if replies_pass else is_confirmed or (drops and has_counted)),
+        basis=SEEN if is_seen else inferred(_firewall_test(node.name, blocked)),
         is_dormant=passes,
     )
+
+
+def _firewall_test(name: str, blocked: FirewallBlock) -> str:
+    """tcpdump sees incoming packets before the firewall, and outgoing packets after it."""
+    capture = f"Run `tcpdump -ni any udp port {blocked.ports[0]}` on {name} while corosync runs."
+    if blocked.incoming:
+        return f"{capture} The node drops the packets if they arrive, but `corosync-cfgtool -s` shows no connection."
+    return f"{capture} The node drops the packets if none leave."
 
 
 def firewall_while_hung(context: DiagnosisContext) -> Iterator[Finding]:
@@ -574,5 +626,5 @@ def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iter
             ),
             remedies=(Remedy(f"allow UDP {port} on {node}", node, manual=manual),),
             links=tuple({ends[0] for ends in rules}),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

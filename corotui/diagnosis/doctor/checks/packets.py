@@ -6,12 +6,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, product
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.checks.shared.local_suspects import local_suspects
+from corotui.diagnosis.doctor.checks.discarded_packets import owner_of, source_address
+from corotui.diagnosis.doctor.checks.shared.local_suspects import is_about_packets, local_suspects
+from corotui.diagnosis.doctor.checks.shared.logged_problems import logged_problems
 from corotui.diagnosis.doctor.checks.shared.remedies import allow_udp, measure_loss
 from corotui.diagnosis.doctor.checks.shared.traffic import (
     STATS,
@@ -48,9 +50,11 @@ _DISCOVERY_PINGS = 240  # pings (one to four per second) after which path MTU di
 _INITIAL_MTU = 576  # knet's initial packet size in bytes, including headers
 _DISCOVERY_SECONDS = 20.0
 _MIN_MTU_RATIO = 0.6  # fraction of the interface MTU; headers and encryption take about 100 bytes
-_MTU_CAUSES = "A tunnel, a switch with a smaller MTU or a packet filter between the nodes is dropping larger packets."
-_FRAGMENTED = f"corosync splits its messages into smaller packets, so the cluster works but is slower. {_MTU_CAUSES}"
-_LOST = f"The next large message will be lost, which will break the cluster membership. {_MTU_CAUSES}"
+_MTU_CAUSES = "Common causes are a tunnel, a smaller MTU on a switch or a peer, and a packet filter."
+_FRAGMENTED = f"corosync splits its messages, so the cluster works but is slower. {_MTU_CAUSES}"
+_LOST = f"If corosync's large packets are lost too, the next large message can break the membership. {_MTU_CAUSES}"
+_TRANSIENT = inferred("Run `corotui doctor` again in 30 s. If this finding is gone, the links have recovered.")
+_FEW_PINGS = inferred("Run `corotui network --prove`, which sends more packets. It confirms a loss if it reports one.")
 Pair = tuple[str, str]
 """The names of two nodes, sorted."""
 
@@ -134,6 +138,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
     nodes = sorted({name for pair in pairs for name in pair})
     ends = sorted((node for node in context.nodes if node.name in nodes), key=lambda node: node.name != region.node)
     suspects = [suspect for node in ends for suspect in local_suspects(context, node, link_numbers(context))]
+    suspects += [line for node in ends for line in _logged_reasons(context, node, nodes)]
     port = link_port(context, 0)
     traffic = describe_traffic(context, pairs) or [Evidence("links to peers are down", name, STATS) for name in nodes]
     remedy = allow_udp(context, [link_port(context, link) for link in link_numbers(context)])
@@ -144,7 +149,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         remedy = replace(remedy, title=title, manual=f"{first} {remedy.manual}")
     network_causes = "a cloud security group, a network ACL, a switch or a router"
     if suspects:
-        local_cause = f"{suspects[0].node} may be dropping the packets itself: {suspects[0].text}."
+        local_cause = f"A cause on {suspects[0].node} is not ruled out: {suspects[0].text}."
         why = f"If the node is not the cause, the packets are dropped in the network, by {network_causes}."
         evidence = (*suspects[:3], *traffic)
     else:
@@ -163,8 +168,26 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
         evidence=evidence,
         remedies=(remedy,),
-        basis=unaudited(False),  # the counters prove the loss, but not where it happens
+        basis=_capture_test(cells[0], port),  # the counters prove the loss, but not where it happens
     )
+
+
+def _capture_test(cell: Cell, port: int) -> Basis:
+    sender, receiver = cell
+    return inferred(
+        f"Run `tcpdump -ni any udp port {port}` on {sender} and {receiver}. The network drops the packets if they "
+        f"leave {sender} and do not arrive at {receiver}."
+    )
+
+
+def _logged_reasons(context: DiagnosisContext, node: NodeEvidence, ends: Collection[str]) -> Iterator[Evidence]:
+    """Yield what a daemon keeps logging about packets, unless they come from outside the path between `ends`."""
+    for problem in logged_problems(node):
+        if problem.program == "kernel" or not problem.is_ongoing or not is_about_packets(problem):
+            continue
+        source = source_address(problem.subject)
+        if source is None or owner_of(context, source) in ends:
+            yield Evidence(f'{problem.program} logs "{problem.text}"', node.name, "journal")
 
 
 def _no_local_cause(context: DiagnosisContext, node: NodeEvidence) -> list[Evidence]:
@@ -231,18 +254,19 @@ def _describe_losses(
         is_divided = any(pair in apart or len(set(pair) & set(context.ring.members)) == 1 for pair in pairs)
         splits_cluster = is_divided or (node is not None and context.is_outside_ring(node))
         on_link = f"on link {min(links)} " if len(links) == 1 < len(link_numbers(context)) else ""
+        effect = "The membership is intact, but the loss can delay messages and take links down."
+        if splits_cluster:
+            effect = "Such a loss can keep the nodes from forming a cluster."
         yield Finding(
             Severity.ERROR if splits_cluster else Severity.WARNING,
             PACKET_LOSS,
-            f"Packets are being lost {on_link}between {sides} ({lost.missing} of {lost.sent} pings unanswered).",
+            f"Pings {on_link}between {sides} get no reply ({lost.missing} of {lost.sent}).",
             node=node,
             place="" if node else "-".join(pairs[0]),
-            why="Some packets arrive, but too few for the nodes to form a cluster."
-            if splits_cluster
-            else "The membership is intact, but corosync retransmits many messages and links fail intermittently.",
+            why=f"Packets are probably being lost, or a node is too busy to reply. {effect}",
             evidence=tuple(describe_traffic(context, pairs)),
             remedies=(measure_loss(),),
-            basis=unaudited(lost.is_certain),
+            basis=SEEN if lost.is_certain else _FEW_PINGS,
             breaks=(Subject(Part.AGREEMENT),),
             links=tuple(links),
         )
@@ -269,7 +293,7 @@ def _settling(context: DiagnosisContext, names: Sequence[str]) -> Finding:
         why="Links and membership normally recover within seconds. If this persists, large packets may be lost. "
         "Run `corotui network --prove` to check.",
         evidence=(*traffic, *(Evidence("some links of the node are down", name, STATS) for name in names)),
-        basis=unaudited(False),
+        basis=_TRANSIENT,
     )
 
 
@@ -283,10 +307,10 @@ def links_lost(context: DiagnosisContext) -> Iterator[Finding]:
     if rising:
         listed = format_list([f"link {number} {first}-{second}" for number, first, second in sorted(rising)], most=8)
         what = f"These links answer pings again and are coming up: {listed}."
-        yield Finding(Severity.WARNING, SETTLING, what, basis=unaudited(False))
+        yield Finding(Severity.WARNING, SETTLING, what, basis=_TRANSIENT)
     for finding in context.ring.findings if len(rising) < len(down) else ():
         if finding.code == LINK_DOWN and affected_nodes(finding).isdisjoint(context.explained):
-            why = "Link redundancy is lost. Another link failure will disconnect a node from the cluster."
+            why = "Link redundancy is lost. Another link failure can disconnect a node from the cluster."
             yield replace(finding, severity=Severity.WARNING, why=why, remedies=(measure_loss(),))
 
 
@@ -298,10 +322,10 @@ def excessive_retransmits(context: DiagnosisContext) -> Iterator[Finding]:
             Severity.WARNING,
             "retransmits",
             f"corosync retransmitted {max(retransmits.values()):,} messages within a few seconds.",
-            why="A node is missing messages because packets (usually large ones) are lost, or because it is too slow.",
+            why="A node has missed messages. Usually, large packets are being lost, or the node is too slow.",
             evidence=tuple(Evidence(f"mcast_retx +{count}", name, "stats.srp") for name, count in retransmits.items()),
             remedies=(measure_loss(),),
-            basis=unaudited(False),
+            basis=REPORTED,
         )
 
 
@@ -372,8 +396,8 @@ def path_mtu_small(context: DiagnosisContext) -> Iterator[Finding]:
                     text = f"a small test packet reached {link.peer}, but 3 full-size packets did not"
                     port = f"UDP port {link_port(context, link.link) - 1}"
                     tried.setdefault(ends, []).append(Evidence(text, node.name, port))
-    yield from _mtu_findings("Only small packets arrive", _FRAGMENTED, found, links)
-    yield from _mtu_findings("Large packets are being lost", _LOST, tried, links)
+    yield from _mtu_findings("corosync uses only small packets", _FRAGMENTED, found, links)
+    yield from _mtu_findings("Large test packets were lost", _LOST, tried, links)
 
 
 def _is_discovery_stuck(node: NodeEvidence) -> bool:
@@ -413,5 +437,5 @@ def _mtu_findings(
             evidence=tuple(item for outage in outages for pair in sorted(outage.pairs) for item in signs[pair]),
             remedies=(measure_loss(),),
             links=tuple(outage.link for outage in outages),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

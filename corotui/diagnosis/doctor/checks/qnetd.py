@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import joined
@@ -70,8 +70,14 @@ def name_clash(context: DiagnosisContext) -> Iterator[Finding]:
     has_other_ids = any(client.nodelist and own_ids.isdisjoint(client.nodelist) for client in strangers)
     name = context.reference_summary.cluster_name
     address = devices[0].host
-    is_certain = has_other_ids or bool(strangers and rejections)
-    uses = "uses" if is_certain else "probably uses"
+    what = f"Another cluster named {name} uses qnetd on {address}."
+    basis = REPORTED
+    if strangers and rejections and not has_other_ids:  # it may be a clone or a former member
+        what = f"A machine outside this cluster uses qnetd on {address} with the cluster name {name}."
+    elif not has_other_ids:
+        basis = inferred(
+            f"Run `{_TOOL}` on {address}. It confirms this if a client of cluster {name} is not one of these nodes."
+        )
     manual = (
         "Change totem.cluster_name in the cluster directory's corosync.conf, then run "
         f"`corotui qdevice add {quote(address)}`. If the other nodes are clones or former members, stop "
@@ -80,11 +86,11 @@ def name_clash(context: DiagnosisContext) -> Iterator[Finding]:
     finding = Finding(
         Severity.ERROR,
         NAME_CLASH,
-        f"Another cluster named {name} {uses} qnetd on {address}.",
+        what,
         why="qnetd identifies a cluster only by its name, so it cannot vote correctly for either cluster.",
         evidence=(*(_describe_client(address, client) for client in strangers[:4]), *rejections[:2]),
         remedies=(Remedy("give the clusters different names", privileged=False, manual=manual),),
-        basis=unaudited(is_certain),
+        basis=basis,
         # While qnetd withholds its decision, a new membership cannot form.
         breaks=(Subject(Part.DEVICE_VOTE), Subject(Part.MEMBERSHIP)),
     )
@@ -183,19 +189,19 @@ def _explain_unreachable(context: DiagnosisContext, host: QnetdReport, finding: 
     manual = f"Allow TCP port {port} in every firewall and security group between the nodes and {host.host}."
     return replace(
         finding,
-        why=f"{host.host} is listening on this port, so a firewall or a route on the way blocks the connection.",
+        why=f"{host.host} is listening on this port, so a firewall or a route probably blocks the connection.",
         remedies=(Remedy("open the path to qnetd", privileged=False, manual=manual),),
     )
 
 
 def _cause(what: str, evidence: Sequence[Evidence], title: str, manual: str) -> Finding:
     remedy = Remedy(title, privileged=False, manual=manual)
-    return Finding(Severity.ERROR, UNREACHABLE, what, evidence=tuple(evidence), remedies=(remedy,), basis=UNAUDITED)
+    return Finding(Severity.ERROR, UNREACHABLE, what, evidence=tuple(evidence), remedies=(remedy,), basis=SEEN)
 
 
 def _hung(host: QnetdReport) -> Finding:
     return _cause(
-        f"corosync-qnetd on {host.host} is running but does not respond.",
+        f"corosync-qnetd on {host.host} did not answer a status query in time.",
         (Evidence("the command timed out", source=f"{_TOOL} on {host.host}"),),
         "restart corosync-qnetd",
         f"Run `systemctl restart corosync-qnetd` on {host.host}.",
@@ -215,7 +221,7 @@ def _stopped(host: QnetdReport, port: int) -> Finding | None:
     if unit.load == "masked":
         start = f"systemctl unmask corosync-qnetd; {start}"
     manual = f"Run `{start}` on {host.host}."
-    what = f"corosync-qnetd is not running on {host.host}."
+    what = f"The corosync-qnetd service is not running on {host.host}."
     errors = _errors(host, logged_at(host.journal[-1]) - _LAST_RUN) if unit.has_failed and host.journal else []
     if errors:
         what = f"corosync-qnetd failed on {host.host}: {errors[0].text}"
@@ -267,7 +273,7 @@ def _firewall(context: DiagnosisContext, host: QnetdReport, devices: Sequence[Qd
             chain, rule = outcome.refusals[0]
             place = " ".join((firewall.tool, *chain))
             return _cause(
-                f"The firewall on {host.host} blocks TCP port {port}, the port of qnetd ({place}).",
+                f"The firewall on {host.host} blocks qnetd's TCP port {port} for the nodes' addresses ({place}).",
                 (Evidence(rule, source=f"{place} on {host.host}"),),
                 f"open TCP port {port} on {host.host}",
                 f"Allow TCP port {port} from the nodes in {place}. With firewalld, run `firewall-cmd --permanent "

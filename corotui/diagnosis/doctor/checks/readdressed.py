@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.finding import Evidence, Finding, NewAddress, Remedy, RollOut, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, subjects_on
@@ -27,7 +27,7 @@ from corotui.stack.facts.model import IpAddress
 
 ADDRESS_GONE = "address-gone"
 OTHER_ADDRESSES = "other-addresses"
-_RECEIVES_NOTHING = "corosync receives no packets at an address that the node does not have."
+RECEIVES_NOTHING = "corosync receives no packets at an address that the node does not have."
 _Links = Mapping[int, Mapping[str, IpAddress]]
 """The configured addresses, by link and node."""
 
@@ -84,28 +84,29 @@ def _is_replacement(context: DiagnosisContext, move: _Move) -> bool:
 
 def _replaced(context: DiagnosisContext, moves: Sequence[_Move]) -> Finding:
     names = list(dict.fromkeys(move.node for move in moves))
-    is_one = len(names) == 1
     listed = format_list(names, most=4)
-    what = f"{listed} {'has' if is_one else 'have'} new addresses, but corosync.conf still has the old ones."
-    title = "put the new addresses in corosync.conf"
+    verb = "has" if len(names) == 1 else "have"
+    # Nothing shows that the addresses are new. The node may have had them all along.
+    what = f"{listed} {verb} other addresses than corosync.conf lists, in the same networks."
+    title = "put the present addresses in corosync.conf"
     if len(moves) == 1:
-        what = f"{listed} now has {moves[0].new} instead of {moves[0].old}, its address on link {moves[0].link}."
+        what = f"{listed} has {moves[0].new}, but not {moves[0].old}, its address on link {moves[0].link}."
         title = f"put {moves[0].new} in corosync.conf"
-    why = _RECEIVES_NOTHING
+    why = RECEIVES_NOTHING
     remedies: tuple[Remedy, ...] = (_accept(context, title, moves), _restore(moves))
     if _needs_other_links(context, moves):
         remedies = ()
-        why += " The new address can be accepted without a loss of quorum once the other links work."
+        why += " The other address can be accepted without a loss of quorum once the other links work."
     evidence = tuple(_evidence(name, moves) for name in names)
     return replace(_address_gone(context, moves, what), why=why, evidence=evidence, remedies=remedies)
 
 
 def _gone(context: DiagnosisContext, moves: Sequence[_Move], *, has_choice: bool) -> Finding:
     names = list(dict.fromkeys(move.node for move in moves))
-    has_lost = "has lost its" if len(names) == 1 else "have lost their"
-    what = f"{format_list(names, most=4)} {has_lost} addresses on {_describe_links(moves)}."
+    lacks = "does not have its" if len(names) == 1 else "do not have their"
+    what = f"{format_list(names, most=4)} {lacks} addresses on {_describe_links(moves)}."
     if len(moves) == 1:
-        what = f"{names[0]} no longer has {moves[0].old}, its address on link {moves[0].link}."
+        what = f"{names[0]} does not have {moves[0].old}, its address on link {moves[0].link}."
     unplugged = {name for move in moves for name in unplugged_interfaces(move.evidence, move.old)}
     restore = _restore(moves)
     manual = f"{unplugged_advice(sorted(unplugged))}{restore.manual}"
@@ -130,12 +131,12 @@ def _address_gone(context: DiagnosisContext, moves: Sequence[_Move], what: str) 
         what,
         node=names[0] if len(names) == 1 else None,
         place=str(moves[0].old) if len(moves) == 1 else "",
-        why=_RECEIVES_NOTHING,
+        why=RECEIVES_NOTHING,
         about=subjects_on(names, Part.ADDRESS),
         # corosync does not start without one of its addresses.
         breaks=subjects_on((node.name for node in context.nodes if node.name in names and node.is_down), Part.COROSYNC),
         links=tuple(sorted({move.link for move in moves})),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -154,7 +155,10 @@ def _choice(context: DiagnosisContext, moves: Sequence[_Move]) -> Finding:
         why=why,
         evidence=tuple(_evidence(name, moves) for name in names),
         remedies=(_accept(context, f"move {links} to {listed}", moves),),
-        basis=unaudited(False),
+        basis=inferred(
+            f"Check the network configuration of {format_list(names, most=4)}. The addresses are suitable if they "
+            "are permanent, and if the old ones were removed on purpose."
+        ),
     )
 
 

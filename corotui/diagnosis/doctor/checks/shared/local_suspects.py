@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from corotui.cluster.finding import Evidence
-from corotui.diagnosis.doctor.checks.shared.logged_problems import logged_problems
+from corotui.diagnosis.doctor.checks.shared.logged_problems import LoggedProblem, logged_problems
 from corotui.diagnosis.doctor.checks.shared.traffic import other_nodes
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -33,7 +33,7 @@ def local_suspects(context: DiagnosisContext, node: NodeEvidence, links: Collect
     return [Evidence(text, node.name, source) for text, source in dict.fromkeys(suspects)]
 
 
-def _packets(context: DiagnosisContext, node: NodeEvidence, links: Collection[int] | None) -> Iterator[Packet]:
+def cluster_packets(context: DiagnosisContext, node: NodeEvidence, links: Collection[int] | None) -> Iterator[Packet]:
     """Yield an incoming and an outgoing packet for each peer on each of the links."""
     for link, (interface, own) in interfaces_of_links(context, node).items():
         for peer in other_nodes(context, node.name) if links is None or link in links else ():
@@ -50,7 +50,7 @@ def _possible_drops(context: DiagnosisContext, node: NodeEvidence, links: Collec
         if not firewall.active or firewall.tool not in ("nftables", "iptables", "ip6tables"):
             continue
         source = "nft list ruleset" if firewall.tool == "nftables" else f"{firewall.tool}-save"
-        for packet in _packets(context, node, links):
+        for packet in cluster_packets(context, node, links):
             for outcome in filter_packet(firewall.tool, firewall.rules, replace(packet, is_reply=is_reply)):
                 rules = [refusal.rule for refusal in outcome.refusals if "counter packets 0 " not in refusal.rule]
                 yield from ((f"the firewall has the rule `{rule}`", source) for rule in rules[:1])
@@ -64,7 +64,7 @@ def _possible_drops(context: DiagnosisContext, node: NodeEvidence, links: Collec
 def translations(context: DiagnosisContext, node: NodeEvidence, links: Collection[int] | None = None) -> list[str]:
     """Return the NAT rules in base chains that match the node's cluster traffic, on all links by default."""
     rules = next((firewall.rules for firewall in node.facts.firewalls if firewall.tool == "nftables"), "")
-    packets = list(_packets(context, node, links))
+    packets = list(cluster_packets(context, node, links))
     found: list[str] = []
     for hook, body in _NAT_CHAIN.findall(rules):
         passing = [packet for packet in packets if packet.outgoing is (hook in ("output", "postrouting"))]
@@ -95,7 +95,7 @@ def _interface_settings(
 
 def _routing(context: DiagnosisContext, node: NodeEvidence, links: Collection[int]) -> Iterator[tuple[str, str]]:
     state = node.network
-    for packet in _packets(context, node, links):
+    for packet in cluster_packets(context, node, links):
         peer = str(packet.destinations[0])
         if not packet.outgoing or (route := state.routes.get(peer)) is None:
             continue
@@ -110,13 +110,18 @@ def _routing(context: DiagnosisContext, node: NodeEvidence, links: Collection[in
             yield f"the route to {peer} has MTU {route.mtu}", source
 
 
+def is_about_packets(problem: LoggedProblem) -> bool:
+    """True for a message that gives a reason why nodes do not exchange packets."""
+    return problem.message is not None and "ring" in problem.message.prevents and problem.key != "no-ring"
+
+
 def _whole_node(node: NodeEvidence) -> Iterator[tuple[str, str]]:
     facts = node.facts
     for problem in logged_problems(node):
-        is_about_packets = problem.message is not None and "ring" in problem.message.prevents
-        is_current = problem.is_ongoing or (problem.program == "kernel" and problem.age < _KERNEL_MAX_AGE)
-        if is_about_packets and is_current and problem.key != "no-ring":
-            yield f'{problem.program} logs "{problem.text}"', "journal"
+        # The kernel's limits apply to all traffic. A daemon's message may be about another peer.
+        is_current = problem.is_ongoing or problem.age < _KERNEL_MAX_AGE
+        if problem.program == "kernel" and is_current and is_about_packets(problem):
+            yield f'the kernel logs "{problem.text}"', "journal"
     if any("IPAddressDeny" in line for line in node.drop_ins):
         yield "corosync.service sets IPAddressDeny", "systemctl cat corosync"
     if node.has_ipsec:
