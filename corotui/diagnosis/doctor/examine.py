@@ -10,7 +10,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PACKET_LOSS,
@@ -356,7 +356,7 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
         return tuple(findings)
     has = "has" if len(pending) == 1 else "have"
     note = Finding(
-        Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.", basis=UNAUDITED
+        Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.", basis=SEEN
     )
     return (*(finding for finding in findings if not _is_only_pending(finding, pending)), note)
 

@@ -240,7 +240,7 @@ def _is_settled(resource: Resource) -> bool:
     An unmanaged resource keeps running but is not reported while Pacemaker restarts on its node. A resource that is
     active twice has not moved. The slow start of one clone instance must not delay the report of a promotion.
     """
-    if not resource.managed or resource.is_unknown or resource.is_active_twice:
+    if not resource.managed or resource.is_unknown or resource.may_be_active_twice:
         return False
     if resource.promoted:
         return True

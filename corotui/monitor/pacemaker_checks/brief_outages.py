@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -34,6 +34,9 @@ _HAVE_OWN_FINDING = (
 
 def brief_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Finding]:
     """Yield one finding for each state that the resources of an outage are in."""
+    if outage.kind is ObstacleKind.TIME_RULE and outage.explanation.root.is_off_schedule:
+        yield replace(outage_finding(view, outage), remedies=())
+        return
     down: dict[str, list[Resource]] = {}
     for resource in outage.resources:
         if code := _state_code(view, resource):
@@ -73,7 +76,7 @@ def _effect_finding(view: PacemakerView, resources: Sequence[Resource]) -> Findi
     explanation = explain(view, resources[0])
     reason = f"of {explanation.root.name}" if explanation.path else describe(explanation.obstacles)
     what = f"{format_list(names, most=6)} {'is' if len(names) == 1 else 'are'} down because {reason}."
-    return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0], basis=UNAUDITED)
+    return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0], basis=REPORTED)
 
 
 def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
@@ -85,7 +88,7 @@ def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     if root.blocked:
         why = "Pacemaker takes no action on the resource until it is cleaned up."
     elif root.lacks_promotion:
-        why = "No instance has a promotion score, or a constraint or a failure prevents the promotion."
+        why = "Possible reasons are a missing promotion score, a constraint and a failure."
         manual = f"Run `crm_simulate --live-check --show-scores` on {view.state.asked}, and read the agent's log."
         remedies = (Remedy("check the promotion scores", manual=manual),)
     failures = [failure_obstacle(view, root, failure) for failure in view.failures(root)]
@@ -103,7 +106,7 @@ def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         why=why,
         evidence=evidence,
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 

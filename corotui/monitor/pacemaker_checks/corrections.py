@@ -22,15 +22,16 @@ from corotui.monitor.pacemaker_checks.host import RequiredUnit
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
+from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, ResourceConfig
 from corotui.stack.pacemaker.scheduler_output import LooseColocation
 from corotui.stack.pacemaker.values import PROBE
 
 _MAX_QUOTE = 120  # characters
+_ABOUT_SETTINGS = (ExitCode.INVALID_PARAMETER, ExitCode.NOT_INSTALLED, ExitCode.NOT_CONFIGURED)
 _LOOKS = {
     errno.ENOSPC: "`df -h; df -i` on {node} shows which file system is full.",
     errno.EADDRINUSE: "`ss -ltunp` on {node} shows which process holds each port.",
-    errno.ECONNREFUSED: "Nothing listens at that address. Check the server, and its name with `getent hosts NAME`.",
+    errno.ECONNREFUSED: "Check that the server listens at that address, and its name with `getent hosts NAME`.",
 }
 """What to look at after an error of the operating system, whose text is the same in every program."""
 
@@ -50,44 +51,65 @@ def correction(view: PacemakerView, resource: Resource) -> str:
         return _unit_step(unit, nodes, first.node)
     if lacks_agent(resource, first):
         name = view.config(resource).unit or f"the agent {resource.agent}"
-        return f"Install {name} on {nodes}, or correct its name in the resource."
+        return f"Check that {name} is installed on {nodes} and can be run, or correct its name in the resource."
     quotes = failure_quotes(view, resource, first)
     texts = [text for text in (stated_reason(first), *(quote.text for quote in quotes[:3])) if text]
     paths = named_paths(texts)
     if step := _mount_step(view, paths, first.node) or _placement_step(view, resource, failures):
         return step
-    log = f"`{_log_command(view, resource, first, quotes)}` on {first.node}"
-    settings = f"`{command('crm_resource', '--resource', resource.name, '--query-xml')}` on {first.node}"
-    is_agent = resource.agent.startswith("ocf:")  # only these agents choose their exit codes
-    if is_agent and first.exit_code in (ExitCode.INVALID_PARAMETER, ExitCode.NOT_CONFIGURED):
-        change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
-        return (
-            f"Correct the parameters of {resource.name} with `{change}`. {settings} shows them. "
-            f"If they are right, check the program's own configuration file, and run {log}."
-        )
-    if is_agent and first.exit_code == ExitCode.NOT_INSTALLED:
-        return (
-            f"Install what the agent needs on {nodes}, or correct the parameter that names it. {settings} shows them."
-        )
-    if first.timed_out:
-        return f"Run {log} to see what the {first.task} waited for. If it only needs more time, raise its timeout."
-    if denied := named_paths([text for text in texts if os.strerror(errno.EACCES) in text]):
-        owners = command("namei", "-l", denied[0])
-        return (
-            f"Give the service access to {denied[0]} on {nodes}. `{owners}` on {first.node} shows the owners and modes."
-        )
-    reasons = [*(quote.text for quote in quotes if quote.gravity >= Gravity.WARNING), stated_reason(first)]
-    error = f'"{excerpt(reasons[0].rstrip(". "), _MAX_QUOTE)}"'
-    for number, look in _LOOKS.items():
-        if os.strerror(number) in reasons[0]:
-            return f"Correct the error {error} on {nodes}. {look.format(node=first.node)}"
-    if any(text != stated_reason(first) for text in reasons):
-        return f"Correct the error {error} on {nodes}. {log} shows its context."
-    find = command("find", "/var/log", "-type", "f", "-newermt", f"@{first.log_period[0]:.0f}")
+    return _error_step(view, resource, first, nodes)
+
+
+def _error_step(view: PacemakerView, resource: Resource, failure: AgentAction, nodes: str) -> str:
+    """Return the step for the program's own words. The exit reason comes first, because the action failed for it."""
+    node = failure.node
+    quotes = failure_quotes(view, resource, failure)
+    log = f"`{_log_command(view, resource, failure, quotes)}` on {node}"
+    if failure.timed_out:
+        return f"Run {log} to see what the {failure.task} waited for. If it only needs more time, raise its timeout."
+    stated = stated_reason(failure)
+    logged = [quote.text for quote in quotes if quote.gravity >= Gravity.WARNING and quote.text not in stated]
+    messages = [text for text in (stated, *logged[:1]) if text]
+    if stated and logged and stated in logged[0]:
+        messages = logged[:1]
+    errors = " and ".join(f'"{excerpt(text.rstrip(". "), _MAX_QUOTE)}"' for text in messages)
+    setting = parameter_step(resource.name, view.config(resource), messages)
+    denied = named_paths([text for text in (stated, *logged[:3]) if os.strerror(errno.EACCES) in text])
+    looks = [look.format(node=node) for number, look in _LOOKS.items() if os.strerror(number) in " ".join(messages)]
+    if denied:
+        owners = f"`{command('namei', '-l', denied[0])}` on {node} shows the owners and modes."
+        looks = [f"The service was denied access to {denied[0]}. {owners}"]
+    if looks or setting:
+        return " ".join(filter(None, (f"Correct {errors} on {nodes}.", *looks[:1], setting)))
+    hint = _settings_hint(resource, failure)
+    if logged:
+        return f"Correct {errors} on {nodes}. {log} shows the context. {hint}".rstrip()
+    find = command("find", "/var/log", "-type", "f", "-newermt", f"@{failure.log_period[0]:.0f}")
     own_log = f"If it shows no cause, read the program's own log. `{find}` lists the logs that were written since."
-    if reasons[0]:
-        return f"Find out why the agent reports {error} on {nodes}, with {log}. {own_log}"
-    return f"Run {log} to see why the {first.task} failed, and correct that. {own_log}"
+    if stated:
+        return f"Find out why the agent reports {errors} on {nodes}, with {log}. {hint or own_log}"
+    return f"Run {log} to see why the {failure.task} failed, and correct that. {hint or own_log}"
+
+
+def parameter_step(resource: str, config: ResourceConfig, messages: Sequence[str]) -> str:
+    """Return how to change the parameter whose value is in one of the messages; empty if there is none."""
+    names = list(dict.fromkeys(name for text in messages for name in config.parameters_in(text)))
+    if not names:
+        return ""
+    change = command("crm_resource", "--resource", resource, "--set-parameter", names[0], "-v", "VALUE")
+    if len(names) == 1:
+        return f"The error names the value of the parameter {names[0]}. If that value is wrong, run `{change}`."
+    listed = format_list(names, most=3)
+    return f"The error names the values of the parameters {listed}. To correct one, run a command like `{change}`."
+
+
+def _settings_hint(resource: Resource, failure: AgentAction) -> str:
+    """Only OCF agents choose their exit codes, and they use these for a wrong parameter too."""
+    if not resource.agent.startswith("ocf:") or failure.exit_code not in _ABOUT_SETTINGS:
+        return ""
+    show = command("crm_resource", "--resource", resource.name, "--query-xml")
+    change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
+    return f"If a parameter is wrong or missing, `{show}` shows them, and `{change}` sets one."
 
 
 def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, quotes: Sequence[Quote]) -> str:

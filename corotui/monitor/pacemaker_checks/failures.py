@@ -19,14 +19,15 @@ _MAX_REASON = 200  # characters
 _UNINFORMATIVE = regex(
     r"|failed|inactive|dead|done|error|.* did not complete (?:within|in) .*|.*[tT]imed out|Investigate reason for .*"
 )
-_MEANINGS = {
-    ExitCode.INVALID_PARAMETER: "a parameter is invalid on the node",
-    ExitCode.UNIMPLEMENTED: "the agent does not support the action",
-    ExitCode.NO_PERMISSION: "the agent has insufficient privileges",
-    ExitCode.NOT_INSTALLED: 'the agent returned "not installed"',
-    ExitCode.NOT_CONFIGURED: "a parameter is missing or invalid",
-    ExitCode.NOT_RUNNING: "the service was not running",
+_RESULTS = {
+    ExitCode.INVALID_PARAMETER: "invalid parameter",
+    ExitCode.UNIMPLEMENTED: "unimplemented",
+    ExitCode.NO_PERMISSION: "insufficient privileges",
+    ExitCode.NOT_INSTALLED: "not installed",
+    ExitCode.NOT_CONFIGURED: "not configured",
+    ExitCode.NOT_RUNNING: "not running",
 }
+"""The names of the exit codes. Agents use them loosely, so a name is quoted, and never turned into a cause."""
 UNIT_STATES = {
     "failed": "has failed",
     "masked": "is masked",
@@ -86,7 +87,12 @@ def logged_quotes(view: PacemakerView, resource: Resource, node: str) -> list[Qu
     if unit is not None and (quotes := errors_in(unit.log, is_unit=True)):
         return quotes
     lines = view.log(resource.name, node)
-    return errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=node in resource.unfit_on)
+    quotes = errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=node in resource.unfit_on)
+    # Of the gravest messages, one with the value of a parameter says best what to correct.
+    for quote in quotes:
+        if quote.gravity >= quotes[0].gravity and view.config(resource).parameters_in(quote.text):
+            return [quote, *(other for other in quotes if other is not quote)]
+    return quotes
 
 
 def errors_in(lines: Sequence[str], *, is_unit: bool, is_standby: bool = False) -> list[Quote]:
@@ -118,7 +124,7 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     """Return the most specific known reason for a failure; empty if a timeout is all that is known."""
     stated = stated_reason(failure)
     if lacks_agent(resource, failure):
-        return f"the agent {resource.agent} is not installed or not executable"
+        return f"Pacemaker could not find or run the agent {resource.agent}"
     if unit := blocking_unit(view, resource, failure.node):
         return unit_problem(unit)
     logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
@@ -126,7 +132,7 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     reason = "; ".join(part.rstrip(". ") for part in parts if part)
     if reason or failure.timed_out or view.depth is Depth.STATUS:
         return excerpt(reason, _MAX_REASON)
-    known = {int(code): meaning for code, meaning in _MEANINGS.items()}
+    known = {int(code): f'the agent returned "{name}"' for code, name in _RESULTS.items()}
     returned = f"the agent returned {failure.exit_code}"
     has_log = view.depth is Depth.SCHEDULER
     return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)

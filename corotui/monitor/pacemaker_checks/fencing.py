@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
@@ -47,6 +47,13 @@ def describe_gap(view: PacemakerView, coverage: Coverage) -> str:
         return ""
     lists = [_host_list(device) for device in view.cib.devices if device.name in coverage.gap_devices]
     return _GAPS[coverage.gap].format(devices=format_list(coverage.gap_devices, most=3), lists="; ".join(lists[:2]))
+
+
+def _gap_basis(coverage: Coverage) -> Basis:
+    """The fencer tries a device even if its start or its monitor has failed, and the device may work again."""
+    if coverage.gap is CoverageGap.DEVICE_FAILED:
+        return inferred("Run `corotui fencing status`, which queries the device now.")
+    return SEEN
 
 
 def _host_list(device: FenceDevice) -> str:
@@ -169,7 +176,12 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         why=f"{why} This affects {format_list(waiting, most=8)}." if waiting else why,
         remedies=(repair, *finding.remedies),
         about=(Subject(Part.RECOVERY, node),),
+        basis=REPORTED if _has_failed_attempt(view, node) else _gap_basis(view.coverage(node)),
     )
+
+
+def _has_failed_attempt(view: PacemakerView, node: str) -> bool:
+    return any(failure.resource == node for failure in view.state.open_fence_failures)
 
 
 def _repair_steps(view: PacemakerView, node: str) -> str:
@@ -182,8 +194,7 @@ def _repair_steps(view: PacemakerView, node: str) -> str:
         role = view.cib.config(devices[0]).meta.get("target-role")
         line = delete_meta(role.owner if role else devices[0], "target-role")
         return f"If {devices[0]} may be used, run `{line}` on {view.state.asked}."
-    has_failed = any(failure.resource == node for failure in view.state.open_fence_failures)
-    if not (devices and has_failed and coverage.gap in (None, CoverageGap.NOT_REPORTED)):
+    if not (devices and _has_failed_attempt(view, node) and coverage.gap in (None, CoverageGap.NOT_REPORTED)):
         return "Run `corotui fencing add`, or give each node an enabled device that lists its Pacemaker name."
     # After stonith-max-attempts failures, only a new transition retries (daemons/controld/controld_fencing.c).
     refresh = command("crm_resource", "--refresh", "--resource", devices[0])
@@ -215,7 +226,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
                 place=device.name,
                 why="Pacemaker no longer has a record of that failure.",
                 remedies=(cleanup_remedy(view.state, device, may_fail_again=False),),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
     if view.depth is not Depth.STATUS and not state.resources and lacks_fence_device(view):
         yield _nothing_can_start(view)
@@ -238,7 +249,7 @@ def fencing_findings(view: PacemakerView) -> Iterator[Finding]:
             f"{format_list(nodes, most=4)} cannot be fenced because {gap}.",
             why="If such a node fails, Pacemaker recovers none of its resources.",
             remedies=(Remedy("repair fencing", manual=manual),),
-            basis=UNAUDITED,
+            basis=_gap_basis(view.coverage(nodes[0])),
         )
 
 
@@ -251,7 +262,7 @@ def _nothing_can_start(view: PacemakerView) -> Finding:
         "No service can start without a fence device.",
         why="Without fencing, a service can run on two nodes and damage its data.",
         remedies=(Remedy("add a fence device", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -265,7 +276,7 @@ def _fencing_off(view: PacemakerView) -> Finding:
         f"Fencing is disabled ({option}=false), although the cluster has {names}.",
         why="A lost node is assumed to be off, so a resource can run twice. A failed stop blocks its resource.",
         remedies=(Remedy("enable fencing", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -282,7 +293,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
             place=device.name,
             evidence=evidence,
             remedies=(cleanup_remedy(view.state, device, may_fail_again=not is_stale),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     failed = {other.name for other in view.state.fence_devices if other.state != "running"}
     exposed = []
@@ -294,8 +305,8 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
     if view.depth is Depth.STATUS:  # it does not show which nodes a device covers
         why = "If a node that needs this device is lost, fencing may fail and its resources will not be recovered."
     if exposed:
-        why = f"No working fence device covers {format_list(exposed, most=4)}. If one fails, its resources stay down."
-    what = f"The fence device {device.name} is not working because {reasons}."
+        why = f"No other fence device covers {format_list(exposed, most=4)}. If one fails, its resources may stay down."
+    what = f"The fence device {device.name} is marked as failed because {reasons}."
     if not obstacles:
         where = f" on {format_list(device.nodes, most=3)}" if device.nodes else ""
         what = f"The fence device {device.name} has failed{where}."
@@ -307,7 +318,7 @@ def _failed_device(view: PacemakerView, device: Resource) -> Finding:
         why=why,
         evidence=evidence,
         remedies=(cleanup_remedy(view.state, device, may_fail_again=True),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -318,7 +329,7 @@ def _unfenced_finding(state: Pacemaker) -> Finding:
         f"Fencing is disabled, which endangers the data of {format_list(state.unfenced_data, most=3)}.",
         why="Pacemaker assumes that a lost node is off. If the node is still running, two nodes write simultaneously.",
         remedies=(Remedy("enable fencing", manual="Run `corotui fencing add`, or configure SBD."),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
@@ -70,7 +70,8 @@ class PacemakerChecks:
         view = self._view
         outages = [finding for outage in find_outages(view) for finding in brief_findings(view, outage)]
         findings = _worst(outages)
-        findings += _worst(map(_as_risk, protection_findings(view, has_outage=bool(outages))))
+        has_outage = any(finding.severity is not Severity.INFO for finding in outages)
+        findings += _worst(map(_as_risk, protection_findings(view, has_outage=has_outage)))
         findings += _worst(instance_findings(view, findings))
         findings += _without_successor(self.state, findings)
         findings += _other_failures(view, findings)
@@ -82,7 +83,7 @@ class PacemakerChecks:
 def hold_finding(resource: str, node: str, why: str) -> Finding:
     """Return the finding for a constraint that the doctor has added."""
     return Finding(
-        Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why, basis=UNAUDITED
+        Severity.WARNING, HELD, f"{resource} is kept off {node} for a repair.", node=node, why=why, basis=SEEN
     )
 
 
@@ -94,7 +95,7 @@ def _unfinished_repairs(state: Pacemaker) -> Iterator[Finding]:
         if any(replica.is_suspended for replica in resource.replicas.values()):
             what = f"The synchronous replication of {resource.name} is suspended."
             why = "A failover can lose acknowledged writes. Run `corotui doctor` for the next step."
-            yield Finding(Severity.WARNING, SUSPENDED, what, place=resource.name, why=why, basis=UNAUDITED)
+            yield Finding(Severity.WARNING, SUSPENDED, what, place=resource.name, why=why, basis=SEEN)
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None, cib: Cib | None = None) -> Ring:
@@ -156,7 +157,7 @@ def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Findi
         why = "After a failure, Pacemaker may promote a standby that is not in sync."
     elif any(service.main.needs_promotion and service.main.lacks_successor for service in services):
         why = f"No standby can be promoted. {why}"
-    return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why, basis=UNAUDITED)]
+    return [Finding(Severity.WARNING, NO_FAILOVER, what, why=why, basis=REPORTED)]
 
 
 def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Finding]:
@@ -165,7 +166,7 @@ def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Findi
     if not failed or any(finding.code == FAILED for finding in found):
         return []
     what = f"{failed[0].name} has failed on {format_list(failed[0].failed_on, most=4)}."
-    return [Finding(Severity.WARNING, FAILED, what, place=failed[0].name, basis=UNAUDITED)]
+    return [Finding(Severity.WARNING, FAILED, what, place=failed[0].name, basis=REPORTED)]
 
 
 def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
@@ -181,7 +182,7 @@ def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator
         what = f"{resource.name} failed on {format_list(nodes, most=4)} earlier."
         remedy = failure_remedy(view, resource, may_fail_again=False)
         yield Finding(
-            Severity.INFO, "resource-failed-once", what, place=resource.name, remedies=(remedy,), basis=UNAUDITED
+            Severity.INFO, "resource-failed-once", what, place=resource.name, remedies=(remedy,), basis=REPORTED
         )
 
 
@@ -191,8 +192,8 @@ def _unfenced_pair(state: Pacemaker, found: Sequence[Finding]) -> Iterator[Findi
             Severity.INFO,
             "fencing-off",
             "Fencing is disabled in this two-node cluster.",
-            why="If the nodes lose contact, both will run every resource and write to shared data.",
-            basis=UNAUDITED,
+            why="If the nodes lose contact, both can run every resource and write to shared data.",
+            basis=REPORTED,
         )
 
 
@@ -207,5 +208,5 @@ def _tickets(state: Pacemaker) -> Iterator[Finding]:
                 f"The ticket {ticket.name} {condition}.",
                 why=f"Without the ticket, Pacemaker does not start or promote {format_list(waiting, most=3)}. This is "
                 "normal at a standby site.",
-                basis=UNAUDITED,
+                basis=REPORTED,
             )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import HealthKind, pacemaker_problems
@@ -79,7 +79,7 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
         why=why,
         evidence=tuple(Evidence(quote.text, node, quote.source) for quote in quotes),
         remedies=(remedy,),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -96,10 +96,10 @@ def _missing_instances(
     obstacles = [obstacle for node in nodes for obstacle in by_node.get(node, ())]
     code, headline = _INSTANCES[kind]
     what = headline.format(name=resource.name, nodes=format_list(nodes, most=4))
-    why = "The service works, but with less redundancy. `corotui reboot` and `failover-test` refuse such a cluster."
+    why = "The service has less redundancy. `corotui reboot` and `failover-test` refuse such a cluster."
     if kind is HealthKind.NO_SUCCESSOR and not obstacles and (standbys := resource.replicas.items()):
         what += f", because {format_list([replica.describe(node) for node, replica in standbys], most=3)}."
-        yield Finding(Severity.WARNING, code, what, place=resource.name, why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, code, what, place=resource.name, why=why, basis=REPORTED)
         return
     if obstacles:
         what += f" because {describe(obstacles)}"
@@ -113,7 +113,7 @@ def _missing_instances(
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -125,13 +125,13 @@ def _replication_states(state: Pacemaker) -> Iterator[Finding]:
             what = f"Writes to {name} hang, because {format_list(resource.serving)} waits for a synchronous standby."
             manual = "Bring the standby back, or correct synchronous_standby_names."
             remedy = Remedy("restore the synchronous replication", manual=manual)
-            yield Finding(Severity.ERROR, WRITES_BLOCKED, what, place=name, remedies=(remedy,), basis=UNAUDITED)
+            yield Finding(Severity.ERROR, WRITES_BLOCKED, what, place=name, remedies=(remedy,), basis=REPORTED)
         for reason in dict.fromkeys(item.detail for item in resource.replicas.values() if item.is_unanswered):
             what = f"The replication of {name} is unknown, because {reason}."
             why = "The software may be hung or overloaded. A switchover needs --allow-finding data-loss."
-            yield Finding(Severity.WARNING, "replication-unknown", what, place=name, why=why, basis=UNAUDITED)
+            yield Finding(Severity.WARNING, "replication-unknown", what, place=name, why=why, basis=SEEN)
         for node, replica in resource.replicas.items():
             if replica.state is ReplicaState.CATCHING_UP:
                 what = f"{name} on {node} is catching up."
                 why = "That is normal after a start. The instance can take over once it is in sync."
-                yield Finding(Severity.INFO, "replica-catching-up", what, node, place=name, why=why, basis=UNAUDITED)
+                yield Finding(Severity.INFO, "replica-catching-up", what, node, place=name, why=why, basis=REPORTED)

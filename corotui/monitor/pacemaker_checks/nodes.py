@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import (
     SEPARATE_RINGS,
@@ -42,7 +42,7 @@ def general_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         return (_unknown(state),)
     if state.standing is PacemakerStatus.UNUSED:
         what = "Pacemaker is installed but has no resources."
-        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed.", basis=UNAUDITED),)
+        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed.", basis=SEEN),)
     if state.standing is PacemakerStatus.STOPPED:
         nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.is_responding]
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
@@ -63,7 +63,7 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
         why="The cluster is split, and each partition has its own Pacemaker.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
         about=(Subject(Part.UNITY),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -90,7 +90,7 @@ def _unread_cib(state: Pacemaker) -> Iterator[Finding]:
             node=state.asked,
             why="Dependencies, fail counts and the coverage of the fence devices were not checked.",
             remedies=(Remedy("check Pacemaker", manual=f"Run `cibadmin --query` on {state.asked}."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -98,9 +98,9 @@ def _unknown(state: Pacemaker) -> Finding:
     if state.query_problem is QueryProblem.TOO_LARGE:
         what = f"Pacemaker's status is larger than {OUTPUT_LIMIT >> 20} MiB, so the resource states are unknown."
         remedy = Remedy("check Pacemaker", manual=f"Run `crm_mon --one-shot` on {state.asked}.")
-        return Finding(Severity.WARNING, PACEMAKER_UNKNOWN, what, node=state.asked, remedies=(remedy,), basis=UNAUDITED)
+        return Finding(Severity.WARNING, PACEMAKER_UNKNOWN, what, node=state.asked, remedies=(remedy,), basis=SEEN)
     if state.query_problem is QueryProblem.NO_RESPONSE:
-        fault = "crm_mon fails" if state.query_error else "Pacemaker is not responding"
+        fault = "crm_mon fails" if state.query_error else "crm_mon has timed out"
         return Finding(
             Severity.WARNING,
             PACEMAKER_UNKNOWN,
@@ -114,7 +114,7 @@ def _unknown(state: Pacemaker) -> Finding:
                     manual=f"Run `crm_mon --one-shot` and `systemctl status pacemaker` on {state.asked}.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     manual = "Run `corotui set-login --sudo` (with a host, use --sudo), or add the SSH user to the group haclient."
     return Finding(
@@ -123,7 +123,7 @@ def _unknown(state: Pacemaker) -> Finding:
         "The SSH user has no permission to query Pacemaker, so the resource states are unknown.",
         why="Only root and the members of the group haclient can query Pacemaker.",
         remedies=(Remedy("allow the user to query Pacemaker", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -136,11 +136,22 @@ def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
     return (Evidence(f"set at {format_datetime(origin.since)}{by}", state.asked, "/var/lib/pacemaker/cib"),)
 
 
+def stopped_sentence(nodes: Sequence[str]) -> str:
+    """Return the sentence for nodes on which corotui has found no process of Pacemaker."""
+    return f"Pacemaker is not running on {format_list(nodes, most=3)}, although corosync is running."
+
+
+def _offline(severity: Severity, node: str, why: str) -> Finding:
+    """The DC cannot tell a stopped Pacemaker from one that fails to join."""
+    what = f"Pacemaker is offline on {node}, although corosync is running."
+    return replace(_stopped(severity, [node], why), what=what, basis=REPORTED)
+
+
 def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
     return Finding(
         severity,
         STOPPED,
-        f"Pacemaker is not running on {format_list(nodes, most=3)}, although corosync is running.",
+        stopped_sentence(nodes),
         node=nodes[0] if len(nodes) == 1 else None,
         why=why,
         remedies=tuple(
@@ -153,7 +164,7 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
             )
             for node in nodes
         ),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -191,7 +202,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             why="Resources keep running but are unmanaged, so failed resources are not restarted or moved.",
             evidence=_origin(state, "maintenance-mode"),
             remedies=(remedy,),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     if state.stops_all:
         yield Finding(
@@ -200,15 +211,15 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "All resources are disabled.",
             why="`stop-all-resources` is set.",
             remedies=(command_remedy("enable the resources", PacemakerChange.ENABLE_RESOURCES, state),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     if len(state.members) > 2 and state.no_quorum_policy == "ignore":
         yield Finding(
             Severity.INFO,
             "quorum-policy",
             "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
-            why="If the cluster splits, every partition will start every resource.",
-            basis=UNAUDITED,
+            why="If the cluster splits, every partition can start every resource.",
+            basis=REPORTED,
         )
 
 
@@ -219,9 +230,9 @@ def remembered_node(name: str, asked: str | None) -> Finding:
         "pacemaker-remembers",
         f"Pacemaker still lists {name}, which is not a node of this cluster.",
         node=asked,
-        why="The node was removed only from corosync.conf. After a full restart, Pacemaker may wait for its fencing.",
+        why="corosync.conf does not have the node. After a full restart, Pacemaker may wait for its fencing.",
         remedies=(Remedy(f"remove {name} from Pacemaker", asked, (command("crm_node", "-R", name, "--force"),)),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -236,13 +247,13 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
         is_member = view is not None and _is_running_member(ring, view)
         if view is not None and is_member and node.unclean and not node.online and not state.fences:
             why = "It did not stop cleanly there. Fencing is disabled, so only its start ends the state UNCLEAN."
-            yield _stopped(Severity.ERROR, [view.name], why)
+            yield _offline(Severity.ERROR, view.name, why)
         elif node.unclean:
             yield _unclean(state, node, is_member=is_member, answers_ssh=view is not None and view.reachable)
         elif view is None and node.state == "offline":
             yield remembered_node(node.name, state.asked)
         elif view is not None and is_member and node.state == "offline":
-            stopped = _stopped(Severity.WARNING, [view.name], _effect_of_stop(state, node))
+            stopped = _offline(Severity.WARNING, view.name, _effect_of_stop(state, node))
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
             yield Finding(
@@ -255,7 +266,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 remedies=(
                     command_remedy(f"take {node.name} out of standby", PacemakerChange.END_STANDBY, state, node.name),
                 ),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
         elif node.maintenance:
             yield Finding(
@@ -270,7 +281,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                         f"end maintenance mode on {node.name}", PacemakerChange.END_NODE_MAINTENANCE, state, node.name
                     ),
                 ),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 
@@ -333,7 +344,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_
     if held:
         why = f"Recovery of {format_list(held, most=3)} is waiting for fencing. {why}"
     connection_failures = failures_of(state, node.name) if node.is_remote else []
-    what = f"{node.name} is offline and has not been fenced, so Pacemaker starts no resources."
+    what = f"{node.name} is offline and has not been fenced, which holds up the start of resources."
     if is_member or is_fenced_while_online(state, node):
         decision = "counts it as unclean" if is_disabled else "has decided to fence it"
         what = f"{node.name} is still running, but Pacemaker {decision}."
@@ -348,7 +359,7 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_
         why=why,
         evidence=failure_evidence([*attempts[:1], *connection_failures]),
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 

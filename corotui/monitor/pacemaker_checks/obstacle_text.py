@@ -8,7 +8,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
 from corotui.cluster.phrasing import format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
-from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error
+from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, attribute_source
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
@@ -67,7 +67,7 @@ _ADVICE = {
     ObstacleKind.ATTRIBUTE_RULE: "Fix what sets the attribute, or correct the rule. `crm_mon -1A` lists attributes.",
     ObstacleKind.HEALTH: "Fix what the health agent reports, or delete the attribute with `attrd_updater --delete`.",
     ObstacleKind.CAPACITY: "Raise the utilization attribute of a node, or lower that of the resource.",
-    ObstacleKind.NO_PROMOTION_SCORE: "The agent does not consider these instances safe to promote. Check the "
+    ObstacleKind.NO_PROMOTION_SCORE: "An agent usually withholds the score if a promotion is not safe. Check the "
     "replication state and the agent's log before you force a promotion, because data may be lost.",
     ObstacleKind.REPLICATION: "Repair the replication, or add a standby that can take over.",
     ObstacleKind.APART: "Make another node available, or give the colocation a finite score.",
@@ -91,10 +91,16 @@ def clauses(obstacles: Sequence[Obstacle]) -> list[str]:
     """Return one clause for each distinct obstacle, with all nodes that it applies to."""
     groups: dict[tuple[object, ...], list[Obstacle]] = {}
     for obstacle in obstacles:
-        # The same error has another process ID or port on each node.
-        detail = _LONG_NUMBER.sub("", obstacle.detail) if obstacle.failure else obstacle.detail
+        detail = obstacle.detail
+        if obstacle.failure is not None:  # the nodes may have logged different lines beside the same exit reason
+            detail = _without_numbers(stated_reason(obstacle.failure) or detail)
         groups.setdefault((obstacle.kind, obstacle.subject, detail), []).append(obstacle)
     return [_clause(group) for group in groups.values()]
+
+
+def _without_numbers(text: str) -> str:
+    """The same error has another process ID or port on each node."""
+    return _LONG_NUMBER.sub("", text)
 
 
 def describe(obstacles: Sequence[Obstacle], most: int = HEADLINE_CLAUSES) -> str:
@@ -103,7 +109,10 @@ def describe(obstacles: Sequence[Obstacle], most: int = HEADLINE_CLAUSES) -> str
 
 
 def _clause(group: Sequence[Obstacle]) -> str:
-    first = group[0]
+    first = max(group, key=lambda obstacle: len(_without_numbers(obstacle.detail)))
+    details = f" ({first.detail})" if first.detail else ""
+    if any(_without_numbers(obstacle.detail) != _without_numbers(first.detail) for obstacle in group):
+        details = f" ({first.node}: {first.detail})"
     nodes = sorted({obstacle.node for obstacle in group})
     constraints = dict.fromkeys(obstacle.constraint.name for obstacle in group if obstacle.constraint)
     return _CLAUSES[first.kind].format(
@@ -112,7 +121,7 @@ def _clause(group: Sequence[Obstacle]) -> str:
         subject=first.subject,
         owner=first.subject or "rsc_defaults",
         detail=first.detail,
-        details=f" ({first.detail})" if first.detail else "",
+        details=details,
         setting=_unmanaging_setting(first),
         constraints=format_list(sorted(constraints), most=3),
     )
@@ -247,7 +256,7 @@ def _remedies(
         ):
             names = format_list(absent, most=4)
             manual = (
-                f"The agent does not consider the running instances safe to promote, and {names} may have newer data. "
+                f"The agent may be waiting for {names}, which may have newer data. "
                 "Start one node at a time. If none can return, `corotui man no-quorum` shows how to force a promotion."
             )
             yield Remedy(f"bring {names} back", privileged=False, manual=manual)

@@ -15,7 +15,7 @@ from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, DependencyKind, ExitCode, Location
 from corotui.stack.pacemaker.status import Ban, PacemakerNode
-from corotui.stack.pacemaker.values import HOLD_PREFIX, INFINITY, PROBE, format_score, is_true, parse_score
+from corotui.stack.pacemaker.values import HOLD_PREFIX, INFINITY, format_score, is_true, parse_score
 
 _HARD_ERRORS = (ExitCode.INVALID_PARAMETER, ExitCode.UNIMPLEMENTED, ExitCode.NO_PERMISSION, ExitCode.NOT_INSTALLED)
 """The exit codes after which Pacemaker does not try a node again, whatever the fail count."""
@@ -157,8 +157,6 @@ def failure_obstacle(view: PacemakerView, resource: Resource, failure: AgentActi
     times = f" {count} times" if 1 < count < INFINITY else ""
     task = "promotion" if failure.task == "promote" else failure.task
     subject = f"its {task} {failure_verb(failure)}{times}"
-    if failure.task == PROBE and failure.exit_code == ExitCode.NOT_INSTALLED:
-        subject = "required software is missing"
     reason = failure_reason(view, resource, failure)
     limit = view.config(resource).migration_threshold
     if limit <= count < INFINITY:
@@ -196,8 +194,7 @@ def _bans(view: PacemakerView, resource: Resource, node: str, *, promoted: bool)
 
 
 def _ban(view: PacemakerView, ban: Ban) -> Obstacle:
-    matches = (item for item in view.cib.locations if ban.name == item.name or ban.name in item.rule_ids)
-    location = next(matches, Location(ban.name, ban.resource))
+    location = view.cib.location_of(ban.name) or Location(ban.name, ban.resource)
     if location.name.startswith(HOLD_PREFIX):
         return Obstacle(ObstacleKind.HOLD, ban.node, ban.resource, constraint=location)
     if location.is_from_command:
@@ -221,7 +218,7 @@ def attribute_values(view: PacemakerView, names: Sequence[str], node: str) -> st
             phrase += f" because {source.name} is not running"
         elif source is not None and value == "0" and source.agent in PING_AGENTS:
             targets = view.config(source).parameters.get("host_list", "").split()
-            phrase += f" because {format_list(targets, most=3) or 'the ping target'} cannot be pinged"
+            phrase += f" because {source.name} counts no reply from {format_list(targets, most=3) or 'its target'}"
         elif source is not None and value == "0":
             phrase += f" because {source.name} reports that its interface is down"
         elif source is None and value is None and (set_by := _connectivity_attributes(view)) and "ping" in name:

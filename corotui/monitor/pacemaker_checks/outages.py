@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import field, replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.pacemaker_checks.codes import DISABLED, FAILED, NOT_PROMOTED, RESOURCE_STOPPED
@@ -28,6 +28,7 @@ from corotui.stack.pacemaker.values import parse_seconds
 
 _NEEDS_PROBE = (ObstacleKind.MAINTENANCE, ObstacleKind.UNMANAGED, ObstacleKind.ABOUT_TO_START, ObstacleKind.UNKNOWN)
 """The obstacles with which a resource may be running, if Pacemaker has not probed it yet."""
+_HAS_FAILED = "has failed"
 _CODES = {
     ObstacleKind.FAILURE: FAILED,
     ObstacleKind.UNMANAGED: "resource-unmanaged",
@@ -93,6 +94,13 @@ def code_of(kind: ObstacleKind) -> str:
     return _CODES.get(kind, RESOURCE_STOPPED)
 
 
+def basis_of(view: PacemakerView, kind: ObstacleKind) -> Basis:
+    """Return the basis of a finding about an obstacle. Without a known one, Pacemaker may only be slow."""
+    if kind is ObstacleKind.UNKNOWN:
+        return inferred(f"Run `crm_mon -1 --inactive` on {view.state.asked or 'a node'}, and see whether it lasts.")
+    return REPORTED
+
+
 def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     """Return the finding for an outage, with the most specific reason in its headline."""
     root = outage.explanation.root
@@ -105,6 +113,8 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         why.append(f"{relation}, {format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down.")
     why += _consequences(view, root, obstacles)
     condition = condition_of(root, is_recovering=outage.kind is ObstacleKind.ABOUT_TO_START)
+    if condition == _HAS_FAILED and outage.kind not in (ObstacleKind.FAILURE, ObstacleKind.GUEST_FENCED):
+        condition += ", and is not recovered"  # the obstacle is not why it has failed
     code = code_of(outage.kind)
     paths = (Evidence(text, source="CIB") for text in list(dict.fromkeys(outage.paths))[:3])
     finding = Finding(
@@ -115,7 +125,7 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         why=" ".join(why),
         evidence=(*obstacle_evidence(view, root, obstacles)[:5], *paths),
         remedies=obstacle_remedies(view, root, obstacles),
-        basis=unaudited(outage.kind is not ObstacleKind.UNKNOWN),
+        basis=basis_of(view, outage.kind),
     )
     if outage.kind is ObstacleKind.FAILURE:
         finding = _with_other_obstacles(view, root, finding)
@@ -131,7 +141,7 @@ def condition_of(resource: Resource, *, is_recovering: bool = False) -> str:
     if resource.blocked:
         return "is blocked"
     if resource.nodes and resource.failed and not resource.is_serving and not resource.lacks_promotion:
-        return "is not available" if is_recovering else "has failed"
+        return "is not available" if is_recovering else _HAS_FAILED
     if resource.transitions or resource.is_unknown:
         return "is not available"
     if not resource.nodes:
@@ -203,6 +213,8 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
     on_fail = {view.config(root).on_fail.get(task) for task in tasks} & {"stop", "block"}
     if on_fail and not view.scheduler.will_run(root.name):
         yield f"The action has on-fail={min(filter(None, on_fail))}, so Pacemaker does not recover the resource."
+        if root.blocked and root.unconfirmed_on:
+            yield f"Pacemaker does not know whether it is running on {format_list(root.unconfirmed_on, most=4)}."
     elif root.blocked and "stop" in tasks:
         fencing = "" if view.state.fences else " and fencing is disabled"
         yield f"The resource may still be active{fencing}, so Pacemaker does not start it on another node."
@@ -212,7 +224,7 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
         if node.host_resource == root.name and not root.is_implicit and not node.online:
             yield f"The guest node {node.name} is therefore offline."
     if obstacles[0].kind is ObstacleKind.TIME_RULE:
-        yield "corotui does not evaluate dates. This is the result of Pacemaker's scheduler."
+        yield "Pacemaker has evaluated the rule with the clock and the time zone of its DC."
     if obstacles[0].kind is ObstacleKind.TICKET:
         yield "This is normal at a standby site."
 
@@ -240,7 +252,7 @@ def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:
         return Severity.INFO if is_standby_site else Severity.WARNING
     constraint = outage.explanation.obstacles[0].constraint
     is_scheduled = outage.kind is ObstacleKind.TIME_RULE and constraint is not None and constraint.is_recurring
-    if is_scheduled or outage.kind is ObstacleKind.ABOUT_TO_START:
+    if is_scheduled or root.is_off_schedule or outage.kind is ObstacleKind.ABOUT_TO_START:
         return Severity.INFO
     return Severity.ERROR
 
@@ -249,8 +261,7 @@ def is_active_twice(view: PacemakerView, resource: Resource) -> bool:
     """True if more instances are running or promoted than the configuration allows."""
     # crm_mon keeps the last role of an instance in a failed guest until the guest is fenced.
     lost = {node.name for node in view.state.nodes if node.host_resource and not node.online}
-    if view.depth is not Depth.SCHEDULER:  # `status` must not page for a crashed primary that has just been probed
-        lost.update(resource.failed_on)
+    lost.update(resource.failed_on)  # the probe of a crashed primary reports it as promoted and failed
     is_promoted_twice = len(set(resource.promoted) - lost) > max(view.config(resource).promoted_max, 1)
     return resource.is_active_twice or (resource.name in view.cib.resources and is_promoted_twice)
 

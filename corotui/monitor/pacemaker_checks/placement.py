@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -50,7 +50,7 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
             evidence=tuple(evidence),
             remedies=tuple(remedies),
             breaks=(Subject(Part.SERVICE, view.state.service_of(resource).name),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -60,7 +60,7 @@ def address_findings(view: PacemakerView) -> Iterator[Finding]:
         for service in view.state.services:
             for address in service.misplaced:
                 what = f"{address.name} is on {format_list(address.nodes)} and not on the primary of {service.name}."
-                yield Finding(Severity.ERROR, MISPLACED, what, place=address.name, why=_WRONG_NODE, basis=UNAUDITED)
+                yield Finding(Severity.ERROR, MISPLACED, what, place=address.name, why=_WRONG_NODE, basis=REPORTED)
     for tie in broken_ties(view.state, view.cib):
         hosts = primary_hosts(tie, view.state)
         address = tie.addresses[0]
@@ -89,7 +89,7 @@ def address_findings(view: PacemakerView) -> Iterator[Finding]:
             why=_WRONG_NODE,
             evidence=obstacle_evidence(view, address, obstacles),
             remedies=remedies,
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -127,5 +127,5 @@ def misplaced_findings(view: PacemakerView) -> Iterator[Finding]:
                     manual=f"{role_step(view, colocation)} Pacemaker then moves one of the two, which interrupts it.",
                 ),
             ),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )

@@ -149,6 +149,8 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
     elif resource.is_off or (role is not None and resource.nodes and role.value.lower() in UNPROMOTED_ROLES):
         owner = resource.parents[-1] if resource.is_implicit and resource.parents else resource.name
         yield Obstacle(ObstacleKind.DISABLED, "", role.owner if role else owner, role.value if role else "Stopped")
+    elif resource.is_off_schedule and (rules := _time_rules(view, resource)):
+        yield from rules
     elif resource.blocked and twice and not active_failures:
         yield Obstacle(ObstacleKind.ACTIVE_TWICE, subject=twice[0].name, detail=format_list(twice[0].nodes, most=4))
     elif not state.may_run_resources:
@@ -181,6 +183,12 @@ def _general_obstacles(view: PacemakerView, resource: Resource) -> Iterator[Obst
         action for action in view.cib.pending if action.resource == resource.name and action.task != PROBE
     ]:
         yield from _behind_pending(view, resource, pending[0])
+
+
+def _time_rules(view: PacemakerView, resource: Resource) -> list[Obstacle]:
+    """Return the schedule that keeps a resource off. Whatever else is wrong, it would not run now."""
+    found = (obstacle for node in view.candidates(resource) for obstacle in start_obstacles(view, resource, node))
+    return [obstacle for obstacle in found if obstacle.kind is ObstacleKind.TIME_RULE]
 
 
 def _guest_failures(view: PacemakerView, host: Resource) -> Iterator[Obstacle]:

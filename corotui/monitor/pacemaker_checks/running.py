@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -18,16 +18,18 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_remedies,
 )
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, health_obstacles
-from corotui.monitor.pacemaker_checks.outages import code_of, is_active_twice
+from corotui.monitor.pacemaker_checks.outages import basis_of, code_of, is_active_twice
 from corotui.monitor.pacemaker_checks.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
+from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.services import is_container
 from corotui.stack.pacemaker.values import INFINITY, PROBE
 
+_SIMULATE = "Run `corotui review`, which simulates the failure of each node."
 _MANY_FAILURES = 3
 _RECENT = 1800.0  # seconds for which repeated failures are a warning
 
@@ -97,17 +99,33 @@ def _missing_parts(view: PacemakerView) -> Iterator[Finding]:
             why=f"The service is running on {format_list(service.main.working, most=4)}.",
             evidence=obstacle_evidence(view, root, obstacles),
             remedies=obstacle_remedies(view, root, obstacles),
-            basis=unaudited(obstacles[0].kind is not ObstacleKind.UNKNOWN),
+            basis=basis_of(view, obstacles[0].kind),
         )
 
 
 def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
     role, nodes = ("promoted", resource.promoted) if resource.is_clone else ("running", resource.nodes)
-    why = "The instances may write to the same data. The service may have been started by hand or at boot."
+    confirmed = format_list([node for node in nodes if node not in resource.unconfirmed_on])
+    why = "If that is true, the instances may write to the same data."
+    failures = [failure_obstacle(view, resource, failure) for failure in view.failures(resource)]
+    if failures:
+        why += f" In addition, {describe(failures, most=2)}."
     if view.config(resource).meta_value("multiple-active") == "block":
         why += " The resource has multiple-active=block, so Pacemaker does not stop either instance."
-    what = f"{resource.name} is {role} on {format_list(nodes)} simultaneously."
-    return Finding(Severity.ERROR, RUNS_TWICE, what, place=resource.name, why=why, basis=UNAUDITED)
+    manual = (
+        f"Check on {confirmed} whether the service is really {role}. If so, stop the instance that clients do not use, "
+        f"and check the data. If not, correct what its monitor tests. {retry_step(resource)}"
+    )
+    return Finding(
+        Severity.ERROR,
+        RUNS_TWICE,
+        f"Pacemaker reports {resource.name} as {role} on {confirmed} simultaneously.",
+        place=resource.name,
+        why=why,
+        evidence=obstacle_evidence(view, resource, failures),
+        remedies=(Remedy(f"leave only one instance of {resource.name}", manual=manual),) if resource.blocked else (),
+        basis=REPORTED,
+    )
 
 
 def _orphan(view: PacemakerView, resource: Resource) -> Finding:
@@ -116,11 +134,11 @@ def _orphan(view: PacemakerView, resource: Resource) -> Finding:
     return Finding(
         Severity.WARNING,
         FAILED if obstacles else "resource-unmanaged",
-        f"{resource.name} was removed from the configuration but is still active on "
+        f"{resource.name} was removed from the configuration, but Pacemaker still lists it on "
         f"{format_list(resource.nodes)}{reason}.",
         place=resource.name,
         evidence=obstacle_evidence(view, resource, obstacles),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -149,7 +167,7 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
-        basis=unaudited(has_failover or is_replicated or recovers is not None),
+        basis=REPORTED if has_failover or is_replicated or recovers is not None else inferred(_SIMULATE),
     )
 
 
@@ -186,7 +204,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         why=f"The last failure was at {format_datetime(failures[0].at)}." if failures[0].at else "",
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -217,7 +235,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
                 place=resource.name,
                 remedies=(Remedy(f"monitor {resource.name}", manual=manual),),
                 breaks=services_of(view, [resource.name]),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
     for obstacle, resources in unmanaged.items():
         first = next((resource for resource in resources if resource.name in dead), resources[0])
@@ -237,7 +255,7 @@ def _unwatched(view: PacemakerView) -> Iterator[Finding]:
             why=f"{why} The setting also applies to {format_list(others, most=8)}." if others else why,
             remedies=obstacle_remedies(view, first, [obstacle]),
             breaks=services_of(view, [resource.name for resource in resources if resource.name in dead]),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -250,7 +268,7 @@ def _unhealthy_nodes(view: PacemakerView) -> Iterator[Finding]:
             f"Resources cannot run on {format_list(sorted({item.node for item in obstacles}), most=4)} because "
             f"{describe(obstacles)}.",
             remedies=obstacle_remedies(view, view.state.service_resources[0], obstacles),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -265,5 +283,5 @@ def _monitor_findings(names: Sequence[str]) -> Iterator[Finding]:
         f"Pacemaker would not notice a failure of {format_list(names, most=3)}.",
         why="A monitor action is missing or disabled, so the resource is shown as running even after it has died.",
         remedies=(Remedy("monitor the resource", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

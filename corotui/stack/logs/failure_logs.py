@@ -49,6 +49,7 @@ _UNIT_ENDINGS = {
     LogKind.UNIT_SUCCEEDED: Gravity.AFTERMATH,
     LogKind.UNIT_ENDED: Gravity.NONE,
 }
+_SAME_MOMENT = 1.0  # seconds
 _ENDING_KINDS = (
     LogKind.UNIT_STOPPING,
     LogKind.UNIT_DIED,
@@ -129,8 +130,8 @@ def daemon_errors(lines: Sequence[str], unit: str) -> list[Quote]:
     programs = DAEMON_TAGS[unit]
     run = _last_run(journal)
     position = next((number for number, line in enumerate(run) if _is_ending(line, programs)), len(run))
-    if run[position:] and _kind(run[position]) is LogKind.UNIT_STOPPING:
-        return []  # it ran until systemd was asked to stop it
+    if _is_requested_stop(run[position:]):
+        return []
     ended = _time(run[min(position, len(run) - 1)]) if run else 0.0
     quotes = []
     for number, line in enumerate(run):
@@ -142,6 +143,15 @@ def daemon_errors(lines: Sequence[str], unit: str) -> list[Quote]:
     quotes.sort(key=lambda quote: quote.line is not None and _is_from_systemd(quote.line))
     quotes += _kernel_quotes(line for line in kernel if ended - _LEAD <= _time(line) <= ended + 1)
     return [quote for quote in ranked(quotes) if quote.gravity >= Gravity.ERROR]
+
+
+def _is_requested_stop(ending: Sequence[ParsedLine]) -> bool:
+    """True if a daemon ran until systemd was asked to stop it. Its reaction can reach the journal before that job."""
+    if not ending or _kind(ending[0]) in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED):
+        return False
+    return any(
+        _kind(line) is LogKind.UNIT_STOPPING for line in ending if _time(line) <= _time(ending[0]) + _SAME_MOMENT
+    )
 
 
 def output_quotes(output: str, line: ParsedLine | None = None) -> Iterator[Quote]:

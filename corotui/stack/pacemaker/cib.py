@@ -197,6 +197,10 @@ class Cib:
         """Return a resource's configuration. A resource that Pacemaker creates itself has the defaults."""
         return self.resources.get(resource) or ResourceConfig()
 
+    def location_of(self, name: str) -> Location | None:
+        """Return the location constraint that has this ID, or a rule with it."""
+        return next((item for item in self.locations if name == item.name or name in item.rule_ids), None)
+
     @property
     def instance_fail_counts(self) -> dict[tuple[str, str], int]:
         """The fail count of each pair of a resource and a node that has one."""

@@ -84,7 +84,13 @@ def read_locations(root: ET.Element, aliases: Aliases) -> Iterator[Location]:
                 has_date=element.find(".//date_expression") is not None,
                 is_recurring=any("years" not in part.attrib for part in element.iter("date_spec")),
                 rules=rules,
+                has_end=_has_end(element),
             )
+
+
+def _has_end(constraint: ET.Element) -> bool:
+    periods = list(constraint.iter("date_expression"))
+    return bool(periods) and all(period.get("end") or period.find("duration") is not None for period in periods)
 
 
 def _rule(rule: ET.Element, constraint: ET.Element) -> LocationRule:

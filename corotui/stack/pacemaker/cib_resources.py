@@ -9,6 +9,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_NAME
+from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.text import one_line, parse_int
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import AGENT_PARAMETERS
@@ -27,7 +28,7 @@ _PUBLIC_PARAMETERS = regex(
     r"|interface|binary|binfile|vgname|volgrpname|drbd_resource|reconnect_interval|socket|pid|pid_?file|user|pgdba"
     r"|log|log_?file|errlogfile|log_?dir|pgctl|psql|bindir|httpd|conf|config_?file|conffile|system_user|repuser|pghost|pgport"
 )
-"""The parameters that are known to hold no secret. All others are dropped."""
+"""The parameters that are known to hold no secret. All others are neither shown nor stored."""
 _FENCING_OPTIONS = regex(r"pcmk_\w+|delay|timeout")
 _COLLECTIONS = ("group", "clone", "master", "bundle")
 DEFAULT_TIMEOUT = 20.0  # seconds, for an action without a timeout
@@ -117,9 +118,12 @@ def _config(
 ) -> ResourceConfig:
     monitors = list(filter(_is_recurring_monitor, actions))
     public = {}
+    others = {}
     for name, value in parameters.items():
         if name in AGENT_PARAMETERS or _PUBLIC_PARAMETERS.fullmatch(name):
             public[name] = value[:MAX_NAME]
+        elif not is_secret_name(name):
+            others[name] = value[:MAX_NAME]
     return ResourceConfig(
         meta,
         public,
@@ -129,6 +133,7 @@ def _config(
         is_primary_monitored=any(monitor.get("role", "").lower() in PROMOTED_ROLES for monitor in monitors),
         detection_seconds=min(map(_detection_seconds, monitors), default=0.0),
         monitor_interval=max(map(_interval, monitors), default=0.0),
+        other_parameters=others,
     )
 
 

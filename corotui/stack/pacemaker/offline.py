@@ -196,7 +196,7 @@ async def with_planned_actions(shell: Shell, cluster: OfflineCluster) -> Offline
 
 def _is_faulty(cib: CibCopy, resource: Resource) -> bool:
     is_promoted_twice = len(resource.promoted) > max(cib.config.config(resource.name).promoted_max, 1)
-    return bool(resource.failed_on) or resource.blocked or resource.is_active_twice or is_promoted_twice
+    return bool(resource.failed_on) or resource.blocked or resource.may_be_active_twice or is_promoted_twice
 
 
 def _describe(actions: Sequence[Action]) -> str:

@@ -92,6 +92,10 @@ class Resource:
     """True for an address that is running, but not on a node on which its service is promoted."""
     elsewhere: tuple[str, ...] = ()
     """The nodes of other partitions whose own Pacemaker runs the resource, or has promoted it."""
+    unconfirmed_on: tuple[str, ...] = ()
+    """The nodes on which Pacemaker counts the resource as active only because an action has failed there."""
+    is_off_schedule: bool = False
+    """True if date rules keep the resource, or one that it needs, off all nodes at this time."""
 
     @property
     def is_fence_device(self) -> bool:
@@ -135,11 +139,16 @@ class Resource:
             return next(iter(self.transitions.values())).value
         if self.nodes:
             return "running"
-        return "off" if self.is_off or self.disabled_by else "stopped"
+        return "off" if self.is_off or self.disabled_by or self.is_off_schedule else "stopped"
 
     @property
     def is_active_twice(self) -> bool:
-        """True if a resource that is not a clone is active on several nodes. A removed resource may have been one."""
+        """True if the agent has found the resource running on several nodes. A failed action does not show that."""
+        return self.may_be_active_twice and len(set(self.nodes).difference(self.unconfirmed_on)) > 1
+
+    @property
+    def may_be_active_twice(self) -> bool:
+        """True if Pacemaker counts a primitive as active on several nodes. A removed resource may have been a clone."""
         is_migrating = PendingAction.MIGRATING in self.transitions.values()
         return len(self.nodes) > 1 and not (self.is_clone or self.orphaned or is_migrating)
 
@@ -171,4 +180,4 @@ class Resource:
     @property
     def is_wanted(self) -> bool:
         """False if the configuration keeps the resource stopped or unpromoted at this site."""
-        return not (self.is_off or self.orphaned or self.disabled_by or self.awaited_tickets)
+        return not (self.is_off or self.orphaned or self.disabled_by or self.awaited_tickets or self.is_off_schedule)

@@ -5,17 +5,21 @@ Reports store these dataclasses by field name, so the fields must not be renamed
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import field
 from enum import IntEnum, StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.cluster.text import parse_int
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.values import INFINITY, parse_score
 
 COMMAND_CONSTRAINTS = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """The prefixes of the IDs that move and ban commands give their constraints."""
+_MIN_VALUE = 3  # characters
+_COMMON_VALUES = ("true", "false", "yes", "off", "none", "auto", "default", "start", "stop", "status", "monitor")
 _SHARED_FILE_SYSTEMS = ("nfs", "nfs4", "cifs", "smb3", "gfs2", "ocfs2", "glusterfs", "ceph", "tmpfs", "none")
 
 
@@ -78,6 +82,13 @@ class Location:
     """True if that rule is a schedule, such as business hours, and not a period that ends."""
     rules: tuple[LocationRule, ...] = ()
     """The parts of `rule`, each with its score."""
+    has_end: bool = False
+    """True if each period in the rule has an end, as a maintenance window does."""
+
+    @property
+    def is_schedule(self) -> bool:
+        """True if only the time decides whether the constraint applies, and it does not apply for good."""
+        return (self.is_recurring or self.has_end) and not self.attributes and not self.is_from_command
 
     @property
     def is_from_command(self) -> bool:
@@ -156,6 +167,20 @@ class ResourceConfig:
     """The longest interval of the monitor actions, in seconds."""
     is_primary_monitored: bool = True
     """True if a monitor action has the promoted role. No other monitor runs on a promoted instance."""
+    other_parameters: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False, metadata=NOT_STORED)
+    """The remaining parameters, except passwords. They could hold a secret, so their values are never shown."""
+
+    def parameters_in(self, message: str) -> list[str]:
+        """Return the names of the parameters whose value is a word of a message."""
+        names = []
+        for name, value in {**self.parameters, **self.other_parameters}.items():
+            word = value.rstrip("/")
+            # These words occur in messages about anything.
+            if len(word) < _MIN_VALUE or word.lower() in (self.program.lower(), *_COMMON_VALUES):
+                continue
+            if re.search(rf"(?<![\w./-]){re.escape(word)}/?(?![\w/-]|\.\w)", message):
+                names.append(name)
+        return names
 
     @property
     def unit(self) -> str:

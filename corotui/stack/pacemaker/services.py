@@ -54,6 +54,12 @@ class PacemakerService:
         return self.state in (ServiceState.UP, ServiceState.DEGRADED)
 
     @property
+    def may_still_run(self) -> bool:
+        """True if Pacemaker has left the failed resources as they are. Clients may not have noticed anything."""
+        failed = [resource for resource in self.resources if resource_state(resource) is ServiceState.DOWN]
+        return bool(failed) and all(resource.blocked and resource.nodes for resource in failed)
+
+    @property
     def lacks_primary(self) -> bool:
         """True if the service is down and needs a promoted instance, as a replicated database does."""
         return self.state is ServiceState.DOWN and self.main.needs_promotion

@@ -1,7 +1,7 @@
 """Determines why `crm_mon` shows a resource as stopped. No I/O.
 
-crm_mon prints "Stopped" for a resource that Pacemaker has not probed yet, and for a resource that waits for a ticket or
-for a disabled resource. None of these is an outage.
+crm_mon prints "Stopped" for a resource that Pacemaker has not probed yet, and for a resource that waits for a ticket,
+for a disabled resource or for its schedule. None of these is an outage.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from corotui.stack.pacemaker.resource_config import DependencyKind
 from corotui.stack.pacemaker.services import is_connection
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.pacemaker.status_resources import History
-from corotui.stack.pacemaker.values import UNPROMOTED_ROLES, is_true
+from corotui.stack.pacemaker.values import HOLD_PREFIX, INFINITY, UNPROMOTED_ROLES, is_true
 
 _Role = tuple[str, bool]
 """A resource, and whether its promotion rather than its start is meant."""
@@ -46,6 +46,16 @@ def without_stale_records(
     for name, items in history.items():
         current[name] = [item for item in items if not item.is_pending or (name, item.node, item.task) not in stale]
     return replace(state, resources=tuple(resources)), current
+
+
+def with_unconfirmed_instances(state: Pacemaker) -> Pacemaker:
+    """Return the state with the instances marked that need not exist. After any failure, Pacemaker assumes one."""
+    failed = {(failure.resource, failure.node) for failure in state.failures}
+    resources = []
+    for resource in state.resources:
+        nodes = tuple(node for node in resource.failed_on if (resource.name, node) in failed)
+        resources.append(replace(resource, unconfirmed_on=nodes) if nodes else resource)
+    return replace(state, resources=tuple(resources))
 
 
 def with_probe_states(state: Pacemaker, history: History, copy: CibCopy | None) -> Pacemaker:
@@ -124,6 +134,40 @@ def with_dependencies(state: Pacemaker, cib: Cib | None) -> Pacemaker:
             marked = replace(marked, disabled_by=disabled_by.get(awaited, ""), awaited_tickets=tickets)
         resources.append(marked)
     return replace(state, resources=tuple(resources))
+
+
+def with_schedules(state: Pacemaker, cib: Cib | None) -> Pacemaker:
+    """Return the state with the resources marked that are outside their schedule. Pacemaker has evaluated the dates."""
+    if cib is None or not any(location.is_schedule for location in cib.locations):
+        return state
+    waiting = set()
+    for resource in state.service_resources:
+        if _is_off_schedule(state, resource, cib):
+            waiting.add((resource.name, False))
+    waiting = _reachable(waiting, _dependents(state, cib))
+    resources = []
+    for resource in state.resources:
+        is_off = (resource.name, False) in waiting and not resource.failed
+        resources.append(replace(resource, is_off_schedule=True) if is_off else resource)
+    return replace(state, resources=tuple(resources))
+
+
+def _is_off_schedule(state: Pacemaker, resource: Resource, cib: Cib) -> bool:
+    """True if a schedule bans the resource, and every other node is banned permanently."""
+    by_schedule = set()
+    permanently = set()
+    for ban in state.ban_constraints:
+        if ban.resource not in (resource.name, *resource.parents) or ban.promoted_only or ban.score > -INFINITY:
+            continue
+        location = cib.location_of(ban.name)
+        if location is None or location.is_from_command or location.name.startswith(HOLD_PREFIX):
+            continue
+        if location.is_schedule:
+            by_schedule.add(ban.node)
+        elif not location.attributes and not location.has_date:
+            permanently.add(ban.node)
+    names = {node.name for node in state.nodes if node.name not in state.container_hosts}
+    return bool(by_schedule - permanently) and names <= by_schedule | permanently
 
 
 def dependents_of(state: Pacemaker, cib: Cib, names: Collection[str]) -> set[str]:

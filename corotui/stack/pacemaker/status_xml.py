@@ -19,7 +19,13 @@ from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.service_names import with_service_names
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerNode, PacemakerStatus, Ticket
-from corotui.stack.pacemaker.status_inference import with_dependencies, with_probe_states, without_stale_records
+from corotui.stack.pacemaker.status_inference import (
+    with_dependencies,
+    with_probe_states,
+    with_schedules,
+    with_unconfirmed_instances,
+    without_stale_records,
+)
 from corotui.stack.pacemaker.status_resources import History, read_history, read_resources
 from corotui.stack.pacemaker.values import attribute_of, flag_of, parse_score, parse_xml, resource_id
 
@@ -73,7 +79,9 @@ def parse_status(text: bytes | str, now: float, copy: CibCopy | None = None) -> 
         state, history = without_stale_records(state, history, copy.history.stale)
     state = with_service_names(state, cib)
     state = with_probe_states(state, history, copy)
+    state = with_unconfirmed_instances(state)
     state = with_dependencies(state, cib)
+    state = with_schedules(state, cib)
     state = with_misplaced_addresses(state, cib)
     return with_redundancy(state, cib)
 

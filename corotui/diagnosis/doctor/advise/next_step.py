@@ -125,13 +125,16 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     down = []
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
-        is_held_off = service.state is ServiceState.DISABLED and not any(item.is_off for item in service.resources)
+        is_requested = any(item.is_off or item.is_off_schedule for item in service.resources)
+        is_held_off = service.state is ServiceState.DISABLED and not is_requested
         if service.main.elsewhere:
             continue
         if service.misplaced:
             yield f"The address of {service.name} does not lead to its primary."
         elif service.state is ServiceState.DOWN and service.has_only_standbys:
             yield f"{service.name} has no primary{where}."
+        elif service.state is ServiceState.DOWN and service.may_still_run:
+            yield f"{service.name} has failed in Pacemaker, and may still be running."
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)
         elif lost and online.isdisjoint(service.main.serving):

@@ -268,6 +268,6 @@ def _layer(part: Part) -> int:
         return 2
     if part is Part.DATA:
         return 3
-    if part is Part.ACCESS:  # the node works, so any other error is a likelier cause
+    if part in (Part.ACCESS, Part.SERVICE):  # these are only symptoms, so any other error is a likelier cause
         return 4
     return 1

@@ -11,16 +11,17 @@ from pathlib import PurePosixPath
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.listeners import PACEMAKER_UNIT
-from corotui.monitor.pacemaker_checks.corrections import remount_step
+from corotui.monitor.pacemaker_checks.corrections import parameter_step, remount_step
 from corotui.monitor.pacemaker_checks.failures import named_paths
 from corotui.patterns import regex
 from corotui.stack.logs.last_errors import names_system_error
 
+_MAX_QUOTE = 120  # characters
 _IN_USE = regex(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)  # the C libraries' words for the error
 _PORT = regex(r"(?:(?:\.\d+|[a-z\]*: ]):|port\W{1,2}|', )(\d{2,5})\b", re.IGNORECASE)
 VOLATILE = regex(r"^/(?:var/)?(?:run/(?!systemd)|tmp/|log/)|\.(?:pid|sock|lock|log|state)$")
@@ -85,7 +86,7 @@ def _unusable_path(
     context: DiagnosisContext, subject: FindingSubject, nodes: Sequence[NodeEvidence]
 ) -> tuple[str, Remedy] | None:
     """Return what is wrong with a path that an error names. A directory that Pacemaker mounts may have moved since."""
-    for path in named_paths(subject.error_texts):
+    for path in named_paths([subject.exit_reason, *subject.error_texts]):
         if any(map(PurePosixPath(path).is_relative_to, subject.moving_paths)):
             continue
         errors = [text for text in subject.error_texts if path in text]
@@ -94,7 +95,12 @@ def _unusable_path(
             if subject.required_unit:
                 status = command("systemctl", "status", subject.required_unit)
                 remedy = replace(remedy, manual=f"{remedy.manual} `{status}` shows the command that failed.")
-            return sentence, remedy
+            steps = [remedy.manual, parameter_step(subject.names[0], subject.config, [path])]
+            # The action has failed for its exit reason, which can be another fault than that of a logged path.
+            if subject.exit_reason and path not in subject.exit_reason:
+                steps.insert(0, f'The agent reports "{excerpt(subject.exit_reason.rstrip(". "), _MAX_QUOTE)}".')
+                steps.append("Check that this also removes the agent's error.")
+            return sentence, replace(remedy, manual=" ".join(filter(None, steps)))
     return None
 
 

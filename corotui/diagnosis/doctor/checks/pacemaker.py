@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
@@ -68,7 +68,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
     yield from daemons
     if state.standing is PacemakerStatus.STARTING and not daemons:
         what = "Pacemaker has not elected a designated controller (DC) yet, so the resource states are unknown."
-        yield Finding(Severity.INFO, PACEMAKER_UNKNOWN, what, why="The election usually takes 20 s.", basis=UNAUDITED)
+        yield Finding(Severity.INFO, PACEMAKER_UNKNOWN, what, why="The election usually takes 20 s.", basis=REPORTED)
     yield from _invalid_configuration(context)
     for finding in others:
         if finding.code == PACEMAKER_UNKNOWN and any(item.certain for item in daemons):
@@ -91,10 +91,10 @@ def _invalid_configuration(context: DiagnosisContext) -> Iterator[Finding]:
             yield Finding(
                 Severity.ERROR,
                 "pacemaker-configuration-invalid",
-                f"Pacemaker cannot use its configuration ({errors[0].rstrip('.')}).",
-                why="Pacemaker does not start, move or recover resources until the CIB is valid.",
+                f"crm_verify rejects Pacemaker's configuration ({errors[0].rstrip('.')}).",
+                why="With an invalid CIB, Pacemaker may not start, move or recover resources.",
                 evidence=tuple(Evidence(error, node.name, "crm_verify --live-check -V") for error in errors[:4]),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 

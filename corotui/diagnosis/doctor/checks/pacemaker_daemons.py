@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred, second_hand
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
@@ -15,6 +15,7 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, STOPPED
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
+from corotui.monitor.pacemaker_checks.nodes import stopped_sentence
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import resource_errors, unit_kind
 from corotui.stack.logs.kinds import LogKind
@@ -66,7 +67,7 @@ class DaemonReason:
     """Why Pacemaker does not work on a node."""
 
     text: str
-    """A clause that completes "because"."""
+    """What was read, as a clause. It need not be the cause: a node with a full disk can be stopped on request."""
     advice: str
     is_recognized: bool = True
     """False if the reason only quotes an error from the log."""
@@ -127,7 +128,9 @@ def logged_reason(host: PacemakerHost) -> DaemonReason | None:
     if specific := [
         text for text in severe if kinds[text] is not LogKind.PACEMAKER_AFTERMATH or text.startswith("emerg")
     ]:
-        return DaemonReason(f"of an error ({_quote(specific[0])})", advice, is_recognized=False, may_be_over=True)
+        return DaemonReason(
+            f"it has logged an error ({_quote(specific[0])})", advice, is_recognized=False, may_be_over=True
+        )
     from_systemd = resource_errors([line for line in host.log if not _LEVEL.match(message_of(line))], is_unit=True)
     failed = [quote.text for quote in from_systemd if unit_kind(quote.text) is not LogKind.UNIT_SUCCEEDED] + severe
     if failed and host.uptime is None:
@@ -174,6 +177,7 @@ def daemon_findings(context: DiagnosisContext, state: Pacemaker, stopped: list[F
     """`pacemaker-stopped`, `pacemaker-not-joined`. `stopped` has the findings that `corotui status` reports."""
     online = {member.name for member in state.members if member.online}
     explained = set()
+    without_process = set()
     for node in context.nodes:
         host = node.pacemaker_host
         if host is None or not host.unit or context.is_outside_ring(node.name) or pacemaker_name(node, state) in online:
@@ -184,13 +188,18 @@ def daemon_findings(context: DiagnosisContext, state: Pacemaker, stopped: list[F
             yield from _not_joined(context, node, state, reason)
         elif reason is not None:
             explained.add(node.name)
-            found = _finding(node, STOPPED, f"Pacemaker is not running on {node.name} because {reason.text}.", reason)
+            found = _finding(node, STOPPED, f"Pacemaker is not running on {node.name}, and {reason.text}.", reason)
             starts = [remedy for item in stopped for remedy in item.remedies if remedy.node == node.name]
             retry = [_complete_start(context, remedy) for remedy in starts if reason.may_be_over]
             yield replace(found, remedies=(*found.remedies, *retry))
+        else:
+            without_process.add(node.name)
     for finding in stopped:
         remedies = [_complete_start(context, remedy) for remedy in finding.remedies if remedy.node not in explained]
-        if finding.node not in explained and remedies:
+        is_renamed = any(not remedy.starts_daemon for remedy in remedies)
+        if finding.node in without_process and not is_renamed:
+            yield replace(finding, what=stopped_sentence([finding.node]), remedies=tuple(remedies), basis=SEEN)
+        elif finding.node not in explained and remedies:
             yield replace(finding, remedies=tuple(remedies))
 
 
@@ -219,12 +228,20 @@ def _not_joined(
     if is_unread and is_stable and reason is not None and not reason.is_recognized:
         return
     if reason is not None:
-        what = f"Pacemaker on {node.name} is running but cannot join the cluster because {reason.text}."
-        yield replace(_finding(node, NOT_JOINED, what, reason), basis=unaudited(not (is_unread and reason.may_be_over)))
+        finding = _finding(node, NOT_JOINED, f"Pacemaker on {node.name} has not joined, and {reason.text}.", reason)
+        if is_unread:
+            finding = replace(finding, what=f"Pacemaker on {node.name} gives no status, and {reason.text}.")
+        if is_unread and reason.may_be_over:
+            finding = replace(finding, basis=second_hand(_join_test(node)))
+        yield finding
     elif not is_unread:
         what = f"Pacemaker on {node.name} has not joined the cluster, although it has run for {format_age(uptime)}."
         advice = "Read the log with `journalctl -u pacemaker` on this node and on the DC."
-        yield replace(_finding(node, NOT_JOINED, what, DaemonReason("", advice)), basis=unaudited(False))
+        yield replace(_finding(node, NOT_JOINED, what, DaemonReason("", advice)), basis=inferred(_join_test(node)))
+
+
+def _join_test(node: NodeEvidence) -> str:
+    return f"Run `crm_mon -1` on {node.name} in a minute. The fault lasts if the node is still not online."
 
 
 def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> Finding:
@@ -243,7 +260,7 @@ def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> 
         why="Resources cannot run on this node.",
         evidence=tuple(evidence),
         remedies=(Remedy(f"repair Pacemaker on {node.name}", node.name, manual=reason.advice),),
-        basis=UNAUDITED,
+        basis=REPORTED if reason.may_be_over else SEEN,
     )
 
 

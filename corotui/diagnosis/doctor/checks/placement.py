@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -48,7 +48,7 @@ def _split_instances(context: DiagnosisContext, resource: Resource, signs: Mappi
         evidence=tuple(signs.values()),
         remedies=(partition_stop(views),) if are_distinct else (),
         about=(Subject(Part.UNITY),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -66,14 +66,23 @@ def running_elsewhere(context: DiagnosisContext, view: PacemakerView) -> Iterato
         yield Finding(
             Severity.ERROR,
             "resource-twice",
-            f"{resource.name} also runs on {format_list(list(signs), most=4)}, outside Pacemaker, which runs it on "
-            f"{format_list(resource.nodes, most=4)}.",
+            f"{_describe_sign(view.config(resource), resource)} on {format_list(list(signs), most=4)}, although "
+            f"Pacemaker runs {resource.name} on {format_list(resource.nodes, most=4)}.",
             place=resource.name,
-            why="The instances may write to the same data. Pacemaker does not monitor the other instance.",
+            why="Two instances may write to the same data. Pacemaker does not monitor the other node for it.",
             evidence=tuple(signs.values()),
             remedies=tuple(_stop_remedy(view.config(resource), resource, node) for node in signs),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
+
+
+def _describe_sign(config: ResourceConfig, resource: Resource) -> str:
+    """Return only what was read. Another device can be mounted on the same directory, and an agent can be wrong."""
+    if config.unit:
+        return f"{config.unit} is also active"
+    if directory := exclusive_directory(config):
+        return f"{directory} is also mounted"
+    return f"The agent also reports {resource.name} as running"
 
 
 def _sign(view: PacemakerView, resource: Resource, node: str, host: PacemakerHost) -> Evidence | None:
