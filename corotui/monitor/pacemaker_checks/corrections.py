@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import PurePosixPath
 from xml.etree import ElementTree as ET
 
+from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.monitor.pacemaker_checks.failures import (
@@ -19,10 +20,10 @@ from corotui.monitor.pacemaker_checks.failures import (
     stated_reason,
 )
 from corotui.monitor.pacemaker_checks.host import RequiredUnit
-from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, ResourceConfig
+from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
 from corotui.stack.pacemaker.scheduler_output import LooseColocation
 from corotui.stack.pacemaker.values import PROBE
 
@@ -36,71 +37,105 @@ _LOOKS = {
 """What to look at after an error of the operating system, whose text is the same in every program."""
 
 
-def correction(view: PacemakerView, resource: Resource) -> str:
-    """Return the steps that precede the cleanup of a resource; empty if no failure is recorded."""
+@dataclass(frozen=True, slots=True)
+class Correction:
+    """What precedes the cleanup of a resource."""
+
+    steps: str = ""
+    parameters: tuple[str, ...] = ()
+    """The parameters whose values are in the error."""
+
+
+def correction(view: PacemakerView, resource: Resource) -> Correction:
+    """Return what to correct. Without the logs, there are steps only if the exit reason leads to a parameter."""
     # Probes come last. They also run on the nodes from which the resource is banned, which often lack its software.
     failures = sorted(view.failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
     if not failures:
-        return ""
+        return Correction()
     alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
     nodes = format_list(sorted({item.node for item in alike}), most=4)
     # If the nodes disagree, the reason of a single node is more often a side effect.
     all_reasons = [failure_reason(view, resource, item) for item in alike]
     first = alike[all_reasons.index(max(all_reasons, key=all_reasons.count))]
+    if step := _object_step(view, resource, failures, first, nodes):
+        return Correction(step if view.depth is Depth.SCHEDULER else "")
+    messages = _deciding_messages(view, resource, first)
+    parameters = () if first.timed_out else view.config(resource).parameters_in(*messages)
+    if view.depth is not Depth.SCHEDULER and not parameters:
+        return Correction()
+    return Correction(_error_step(view, resource, first, nodes), parameters)
+
+
+def _object_step(
+    view: PacemakerView, resource: Resource, failures: Sequence[AgentAction], first: AgentAction, nodes: str
+) -> str:
+    """Return the step for a unit, an agent, a mount or a placement that explains the failure, or ""."""
     if unit := blocking_unit(view, resource, first.node):
         return _unit_step(unit, nodes, first.node)
     if lacks_agent(resource, first):
         name = view.config(resource).unit or f"the agent {resource.agent}"
         return f"Check that {name} is installed on {nodes} and can be run, or correct its name in the resource."
     quotes = failure_quotes(view, resource, first)
-    texts = [text for text in (stated_reason(first), *(quote.text for quote in quotes[:3])) if text]
-    paths = named_paths(texts)
-    if step := _mount_step(view, paths, first.node) or _placement_step(view, resource, failures):
-        return step
-    return _error_step(view, resource, first, nodes)
+    paths = named_paths([stated_reason(first), *(quote.text for quote in quotes[:3])])
+    return _mount_step(view, paths, first.node) or _placement_step(view, resource, failures)
+
+
+def _logged_errors(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[str]:
+    quotes = failure_quotes(view, resource, failure)
+    return [quote.text for quote in quotes if quote.gravity >= Gravity.WARNING and quote.text not in failure.reason]
+
+
+def _deciding_messages(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[str]:
+    """Return the exit reason, for which the action has failed, and then the best line of the log."""
+    stated = stated_reason(failure)
+    logged = _logged_errors(view, resource, failure)[:1]
+    if not stated or any(stated in text for text in logged):
+        return logged
+    return [stated, *logged]
 
 
 def _error_step(view: PacemakerView, resource: Resource, failure: AgentAction, nodes: str) -> str:
-    """Return the step for the program's own words. The exit reason comes first, because the action failed for it."""
+    """Return the step for the program's own words."""
     node = failure.node
-    quotes = failure_quotes(view, resource, failure)
-    log = f"`{_log_command(view, resource, failure, quotes)}` on {node}"
+    log = f"`{_log_command(view, resource, failure, failure_quotes(view, resource, failure))}` on {node}"
     if failure.timed_out:
         return f"Run {log} to see what the {failure.task} waited for. If it only needs more time, raise its timeout."
-    stated = stated_reason(failure)
-    logged = [quote.text for quote in quotes if quote.gravity >= Gravity.WARNING and quote.text not in stated]
-    messages = [text for text in (stated, *logged[:1]) if text]
-    if stated and logged and stated in logged[0]:
-        messages = logged[:1]
+    logged = _logged_errors(view, resource, failure)
+    messages = _deciding_messages(view, resource, failure)
     errors = " and ".join(f'"{excerpt(text.rstrip(". "), _MAX_QUOTE)}"' for text in messages)
-    setting = parameter_step(resource.name, view.config(resource), messages)
-    denied = named_paths([text for text in (stated, *logged[:3]) if os.strerror(errno.EACCES) in text])
-    looks = [look.format(node=node) for number, look in _LOOKS.items() if os.strerror(number) in " ".join(messages)]
-    if denied:
-        owners = f"`{command('namei', '-l', denied[0])}` on {node} shows the owners and modes."
-        looks = [f"The service was denied access to {denied[0]}. {owners}"]
-    if looks or setting:
-        return " ".join(filter(None, (f"Correct {errors} on {nodes}.", *looks[:1], setting)))
+    look = _system_error_step([*messages, *logged[1:3]], node)
+    setting = parameter_step(resource.name, view.config(resource).parameters_in(*messages))
+    if look or setting:
+        return " ".join(filter(None, (f"Correct {errors} on {nodes}.", look, setting)))
     hint = _settings_hint(resource, failure)
     if logged:
         return f"Correct {errors} on {nodes}. {log} shows the context. {hint}".rstrip()
     find = command("find", "/var/log", "-type", "f", "-newermt", f"@{failure.log_period[0]:.0f}")
     own_log = f"If it shows no cause, read the program's own log. `{find}` lists the logs that were written since."
-    if stated:
+    if messages:
         return f"Find out why the agent reports {errors} on {nodes}, with {log}. {hint or own_log}"
     return f"Run {log} to see why the {failure.task} failed, and correct that. {hint or own_log}"
 
 
-def parameter_step(resource: str, config: ResourceConfig, messages: Sequence[str]) -> str:
-    """Return how to change the parameter whose value is in one of the messages; empty if there is none."""
-    names = list(dict.fromkeys(name for text in messages for name in config.parameters_in(text)))
+def _system_error_step(messages: Sequence[str], node: str) -> str:
+    if denied := named_paths([text for text in messages if os.strerror(errno.EACCES) in text]):
+        owners = command("namei", "-l", denied[0])
+        return f"Give the service access to {denied[0]}. `{owners}` on {node} shows the owners and modes."
+    for number, look in _LOOKS.items():
+        if any(os.strerror(number) in text for text in messages[:2]):
+            return look.format(node=node)
+    return ""
+
+
+def parameter_step(resource: str, names: Sequence[str]) -> str:
+    """Return how to change the parameters whose values are in an error; empty if there are none."""
     if not names:
         return ""
     change = command("crm_resource", "--resource", resource, "--set-parameter", names[0], "-v", "VALUE")
     if len(names) == 1:
-        return f"The error names the value of the parameter {names[0]}. If that value is wrong, run `{change}`."
+        return f'The error has the value of the parameter "{names[0]}". If that value is wrong, run `{change}`.'
     listed = format_list(names, most=3)
-    return f"The error names the values of the parameters {listed}. To correct one, run a command like `{change}`."
+    return f"The error has the values of the parameters {listed}. To correct one, run a command like `{change}`."
 
 
 def _settings_hint(resource: Resource, failure: AgentAction) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
@@ -10,7 +11,7 @@ from corotui.cluster.phrasing import format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
 from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, attribute_source
-from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
+from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
 from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
@@ -175,16 +176,19 @@ def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: b
 
 def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
     """Return the correction of a failure. It has a cleanup only if Pacemaker needs one."""
-    steps = correction(view, resource) if view.depth is Depth.SCHEDULER else ""  # it needs the logs
+    found = correction(view, resource)
     is_recovering = not resource.is_serving and view.scheduler.will_run(resource.name)
     if is_recovering and not may_fail_again:
-        manual = f"Pacemaker is about to recover {resource.name}, and needs no cleanup. {steps}"
+        manual = f"Pacemaker is about to recover {resource.name}, and needs no cleanup. {found.steps}"
         return Remedy(f"keep {resource.name} from failing again", manual=manual.strip())
     # The simulation of a fix does not show that the retry has to wait.
     is_delayed = not resource.is_serving and view.slow_action(resource) is not None
     nodes = [failure.node for failure in view.failures(resource)]
     is_manual = may_fail_again or is_delayed
-    return cleanup_remedy(view.state, resource, may_fail_again=is_manual, correction=steps, recorded_on=nodes)
+    remedy = cleanup_remedy(view.state, resource, may_fail_again=is_manual, correction=found.steps, recorded_on=nodes)
+    if len(found.parameters) == 1 and not remedy.is_automatic:
+        return replace(remedy, title=f"check the parameter {found.parameters[0]} of {resource.name}")
+    return remedy
 
 
 def _action_remedies(view: PacemakerView, resource: Resource, action: AgentAction) -> Iterator[Remedy]:

@@ -170,17 +170,17 @@ class ResourceConfig:
     other_parameters: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False, metadata=NOT_STORED)
     """The remaining parameters, except passwords. They could hold a secret, so their values are never shown."""
 
-    def parameters_in(self, message: str) -> list[str]:
-        """Return the names of the parameters whose value is a word of a message."""
+    def parameters_in(self, *messages: str) -> tuple[str, ...]:
+        """Return the names of the parameters whose value is a word of one of the messages."""
         names = []
         for name, value in {**self.parameters, **self.other_parameters}.items():
             word = value.rstrip("/")
             # These words occur in messages about anything.
             if len(word) < _MIN_VALUE or word.lower() in (self.program.lower(), *_COMMON_VALUES):
                 continue
-            if re.search(rf"(?<![\w./-]){re.escape(word)}/?(?![\w/-]|\.\w)", message):
+            if re.search(rf"(?<![\w./-]){re.escape(word)}/?(?![\w/-]|\.\w)", "\n".join(messages)):
                 names.append(name)
-        return names
+        return tuple(names)
 
     @property
     def unit(self) -> str:

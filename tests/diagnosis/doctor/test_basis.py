@@ -77,7 +77,7 @@ CONFIG = ResourceConfig(
     ],
 )
 def test_parameter_is_named_only_if_its_value_is_a_word_of_the_message(message, names):
-    assert CONFIG.parameters_in(message) == names
+    assert list(CONFIG.parameters_in(message)) == names
 
 
 def test_values_of_unknown_parameters_are_neither_stored_nor_shown():

@@ -125,7 +125,7 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     down = []
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
-        is_requested = any(item.is_off or item.is_off_schedule for item in service.resources)
+        is_requested = any(item.is_off or item.is_off_schedule or item.orphaned for item in service.resources)
         is_held_off = service.state is ServiceState.DISABLED and not is_requested
         if service.main.elsewhere:
             continue

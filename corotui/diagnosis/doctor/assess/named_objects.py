@@ -95,7 +95,7 @@ def _unusable_path(
             if subject.required_unit:
                 status = command("systemctl", "status", subject.required_unit)
                 remedy = replace(remedy, manual=f"{remedy.manual} `{status}` shows the command that failed.")
-            steps = [remedy.manual, parameter_step(subject.names[0], subject.config, [path])]
+            steps = [remedy.manual, parameter_step(subject.names[0], subject.config.parameters_in(path))]
             # The action has failed for its exit reason, which can be another fault than that of a logged path.
             if subject.exit_reason and path not in subject.exit_reason:
                 steps.insert(0, f'The agent reports "{excerpt(subject.exit_reason.rstrip(". "), _MAX_QUOTE)}".')
