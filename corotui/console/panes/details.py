@@ -25,6 +25,7 @@ if TYPE_CHECKING:  # the history would slow down the console's startup
     from corotui.monitor.history.store import LinkMetrics
 
 _PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler
+_RETRY_DELAY = 10.0  # seconds after a failed query; the CIB may not change again for hours
 
 
 def render_subject(
@@ -119,6 +120,8 @@ class DetailsPane(ClusterPane):
             self._version = version if subject == self.console.subject else None
         self.console.request_frame()
         await asyncio.sleep(_PAUSE)
+        if self._error:
+            asyncio.get_running_loop().call_later(_RETRY_DELAY, self._query_again)
 
     def _is_relevant(self, action: AgentAction) -> bool:
         subject = self.console.subject

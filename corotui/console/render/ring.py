@@ -186,6 +186,8 @@ def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
         return StyledLine("    " if wide else "", GLYPHS["none"])
     if not node.running or not node.reachable:
         state = "stale" if node.links else "none"
+    elif not links and not node.members:
+        state = "none"  # the node has not answered, so nothing is known about its links
     elif not links:
         state = "up" if peer in node.members else "down"
     elif not up:

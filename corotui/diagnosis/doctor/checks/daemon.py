@@ -227,9 +227,9 @@ def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             "`cat /proc/$(pidof corosync)/limits`. It is confirmed if they are nearly equal."
         )
     since = format_clock(logged_at(lines[0]) - node.clock_offset)
-    restart = remedies.start(context, node, f"restart corosync on {node.name}")
-    # A daemon that rejects its clients at once still works as a member, and a restart would interrupt it.
-    fixes = (_free_descriptors(node), restart) if node.view.drops_connections else (restart,)
+    remedy = remedies.start(context, node, f"restart corosync on {node.name}")
+    if node.view.drops_connections and not context.is_outside_ring(node.name):
+        remedy = _free_descriptors(node)  # the daemon still works as a member, and a restart would interrupt it
     yield Finding(
         Severity.ERROR,
         "descriptors-used-up",
@@ -239,7 +239,7 @@ def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterato
             Evidence(lines[-1], node.name, "journal"),
             Evidence(f"logged at least {len(lines)} times since {since}", node.name, "journal"),
         ),
-        remedies=fixes,
+        remedies=(remedy,),
         breaks=(Subject(Part.LOAD, node.name),),
         basis=basis,
     )
