@@ -104,7 +104,8 @@ class NodeReport:
         """True if the daemon runs and listens, although its tools report that they cannot connect."""
         if self.has_result or "listening" not in self.sections:
             return False
-        return _explain_failure(self)[0] is ErrorReason.NOT_RUNNING
+        has_own_reason = _explain_failure(self)[0] not in (ErrorReason.NOT_RUNNING, ErrorReason.OTHER)
+        return _has_daemons_error(self) and not has_own_reason
 
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
@@ -168,6 +169,10 @@ def _is_daemons_error(text: str) -> bool:
     return error_code(text) is not None or "initialize" in text or "initialise" in text
 
 
+def _has_daemons_error(report: NodeReport) -> bool:
+    return any(_is_daemons_error(section.text) for name, section in report.sections.items() if name in OWN_GAPS)
+
+
 def _count_lines(text: str) -> int:
     return text.removesuffix("\n").count("\n") + 1
 
@@ -200,8 +205,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     ids = tuple(member.node_id for member in quorum.members) or tools.member_ids(report.cmap)
     flags, quorate = _quorate(report, quorum, ids, known)
     # Without the daemon, `ask` prints an error of its own for each tool.
-    outputs = [section.text for name, section in report.sections.items() if name in OWN_GAPS]
-    has_only_gaps = not has_read(report.gaps, Topic.QUORUM) and not any(map(_is_daemons_error, outputs))
+    has_only_gaps = not has_read(report.gaps, Topic.QUORUM) and not _has_daemons_error(report)
     reason: ErrorReason | None
     if hung_tools:
         reason = ErrorReason.TIMEOUT
