@@ -65,10 +65,10 @@ class Recorder:
 
 def break_and_fix(recorder: Recorder) -> None:
     """Inject a firewall fault, and take the next step on the overview until the cluster is healthy."""
-    recorder.until(lambda text: "2 services up" in text)
+    recorder.until(lambda text: "2 services started" in text)
     recorder.mark("healthy")
     practice.inject("host-firewall", "node3", name=NAME)
-    recorder.until(lambda text: "Nothing has failed" not in text and "node3" in text.splitlines()[3])
+    recorder.until(lambda text: "reports no failure" not in text and "node3" in text.splitlines()[3])
     recorder.mark("fault")
     recorder.until(lambda text: "firewall" in text.splitlines()[3] and "f fix" in text and "was fenced" in text)
     while "f fix" in recorder.console.screen.text:

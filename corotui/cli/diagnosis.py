@@ -82,6 +82,10 @@ def print_diagnosis(
             out.data(f"{out.mark('ok')} No problems found. {summary}")
         else:
             out.data(Prose(f"{out.mark('info')} {_UNPROVEN} {summary}"))
+        if guidance.clients:
+            out.data(Prose(guidance.clients))
+        elif source and shows_state:
+            out.data("The input does not show whether clients are served.")
         out.findings(findings, title="")
         out.lines(gaps)
         return

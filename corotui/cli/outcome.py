@@ -21,7 +21,7 @@ async def query_health(workflow: Workflow) -> Health | None:
     """Return the health of the cluster after a change; None if the query fails or is slow."""
     with suppress(CorotuiError, TimeoutError):
         async with asyncio.timeout(_HEALTH_TIMEOUT):
-            return cluster_health(await workflow.status.query())
+            return cluster_health(await workflow.status.query(checks=True))
     return None
 
 

@@ -19,6 +19,7 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, make_overview
 from corotui.monitor.overview.text import describe_health, describe_votes
+from corotui.monitor.services.coverage import HOW_TO_ADD, describe_no_failure, describe_untested_clients
 from corotui.stack.pacemaker.releases import describe_untested
 
 
@@ -40,6 +41,7 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Seq
     summary += [*textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring), *stability]
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
+    summary += textwrap.wrap(_describe_untested_clients(ring, overview), context.width)
     tables = _overview_lines(ring, overview, context, out.verbose)
     render_rest = render_quorum_services if tables and not out.verbose else render_membership
     rows = render_rest(ring, context)
@@ -51,6 +53,14 @@ def _headline(ring: Ring, overview: Overview) -> str:
     if len(overview.troubles) > 1:
         ring = replace(ring, stability=None)
     return ring_summary(ring)
+
+
+def _describe_untested_clients(ring: Ring, overview: Overview) -> str:
+    untested = describe_untested_clients(ring)
+    if not untested or cluster_health(ring).has_fault:
+        return ""
+    lead = "" if overview.troubles else describe_no_failure(ring)
+    return f"{lead} {untested} {HOW_TO_ADD if ring.services else ''}".strip()
 
 
 def _describe_cause(event: RingEvent) -> str:

@@ -16,6 +16,7 @@ from corotui.engine.observe.outages import MeasuredOutage
 from corotui.monitor.health import HealthProblem, HealthState
 from corotui.monitor.json_form import json_schema
 from corotui.monitor.model import DeviceView, NodeView, event_schema
+from corotui.monitor.services.check_result import ServiceCheckResult
 from corotui.monitor.stability.model import Disturbance, Period, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.data_loss import DataImpact
@@ -40,6 +41,7 @@ _DERIVED = (
     Stability,
     Disturbance,
     Period,
+    ServiceCheckResult,
 )
 
 

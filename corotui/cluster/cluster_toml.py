@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path, PurePath
 from typing import Any
 
+from corotui.cluster.check_text import check_fault
 from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.model import (
     HOST_AND_PORT_FORM,
@@ -104,6 +105,7 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
         "probe_command": (str, _no_fault),
         "probe_health": (str, _probe_health_fault),
         "rebuild": (str, _no_fault),
+        "check": (str, _no_fault),
     },
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
 }
@@ -176,6 +178,8 @@ def _services(tables: list[TomlTable]) -> tuple[ServiceChecks, ...]:
                 raise _InvalidValue((*where, key), fault)
             if password_spans(table.get(key, "")):
                 raise _InvalidValue((*where, key), "seems to contain a password; use a script or a password file")
+        if "check" in table and (fault := check_fault(table["check"])):
+            raise _InvalidValue((*where, "check"), fault)
         probe_health = ProbeHealth(table.get("probe_health", ProbeHealth.CONFIRMED))
         services[name] = replace(ServiceChecks(**table), probe_health=probe_health)
     return tuple(services.values())

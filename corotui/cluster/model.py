@@ -119,6 +119,8 @@ class ServiceChecks:
     rebuild: str = ""
     """The command that gives a node a new copy of the primary's data."""
     probe_health: ProbeHealth = ProbeHealth.CONFIRMED
+    check: str = ""
+    """The URL or the command that shows, on the service's node, whether the service serves."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -155,6 +155,7 @@ LETTERS = {
     "D": "compare with the nodes",
     "E": "export a report",
     "F": "close an interrupted rollout",
+    "H": "add or change the check of a service",
     "K": "keep or roll back a failed change",
     "M": "start or end maintenance mode",
     "O": "reboot nodes",

@@ -144,6 +144,16 @@ class Directory:
         """Write the nodes, [ssh] and [install] of `cluster` to cluster.toml. Raises the errors of `text_of`."""
         write_atomic(self.cluster_toml, self.text_of(cluster))
 
+    def write_check(self, service: str, check: str) -> None:
+        """Write a service's check to cluster.toml, or remove it if it is empty. Raises FileError or WorkError."""
+        from corotui.directory import toml_edit
+
+        path = str(self.cluster_toml)
+        data = self.read_cluster_toml()
+        text = toml_edit.with_check(data, parse_cluster(data, path), service, check)
+        parse_cluster(text, path)  # Pacemaker allows names that cluster.toml does not
+        write_atomic(self.cluster_toml, text)
+
     def add_node(self, *nodes: Node) -> None:
         """Append a [[node]] table for each node, in one atomic write."""
         cluster = self.read_cluster()

@@ -70,9 +70,21 @@ def describe(data: bytes, before: Cluster, now: Cluster) -> bytes:
         _apply(tables, number, _node_keys(old, before.ssh) | repeated, _node_keys(new, now.ssh))
     for node in now.nodes[len(kept) :]:
         is_first = "node" not in document
-        _add_node(document, _node_keys(node, now.ssh))
+        _add_table(document, "node", _node_keys(node, now.ssh))
         if is_first:
             document = tomlkit.parse(tomlkit.dumps(document))  # tomlkit formats new and parsed arrays differently
+    return tomlkit.dumps(document).encode()
+
+
+def with_check(data: bytes, cluster: Cluster, service: str, check: str) -> bytes:
+    """Return the cluster.toml text of `cluster` with a service's check. An empty check is removed."""
+    document = tomlkit.parse(data.decode("utf-8-sig"))
+    for number, before in enumerate(cluster.services):
+        if before.name == service:
+            _apply(document["service"], number, {"check": before.check or None}, {"check": check or None})
+            return tomlkit.dumps(document).encode()
+    if check:
+        _add_table(document, "service", {"name": service, "check": check})
     return tomlkit.dumps(document).encode()
 
 
@@ -144,23 +156,24 @@ def _apply(parent: Any, name: str | int, before: Mapping[str, object], now: Mapp
     body.extend(reversed(trailing))
 
 
-def _add_node(document: TOMLDocument, keys: Mapping[str, object]) -> None:
-    nodes = document.get("node")
-    if isinstance(nodes, Array):
+def _add_table(document: TOMLDocument, name: str, keys: Mapping[str, object]) -> None:
+    """Append a table to an array such as [[node]], in the form that the file uses."""
+    tables = document.get(name)
+    if isinstance(tables, Array):
         inline = tomlkit.inline_table()
         inline.update(keys)
-        nodes.append(inline)
+        tables.append(inline)
         return
     table = tomlkit.table()
     table.update(keys)
-    if isinstance(nodes, AoT):
-        if not tomlkit.dumps(nodes[-1]).endswith("\n\n"):
-            nodes[-1].add(tomlkit.nl())
-        nodes.append(table)
+    if isinstance(tables, AoT):
+        if not tomlkit.dumps(tables[-1]).endswith("\n\n"):
+            tables[-1].add(tomlkit.nl())
+        tables.append(table)
     else:
         _blank_line_at_end(document)
-        document["node"] = tomlkit.aot()
-        document["node"].append(table)
+        document[name] = tomlkit.aot()
+        document[name].append(table)
 
 
 def _blank_line_at_end(document: TOMLDocument) -> None:

@@ -8,6 +8,7 @@ from corotui.classes import dataclass
 from corotui.monitor.health import HealthKind, HealthProblem, HealthState, cluster_health, flapping_now
 from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.pacemaker_checks.codes import SUSPENDED
+from corotui.monitor.services.check_result import CheckOutcome
 
 Symptoms = frozenset[HealthProblem]
 
@@ -41,6 +42,10 @@ def symptoms_of(ring: Ring) -> Symptoms:
     for finding in ring.findings:
         if finding.code == SUSPENDED:  # everything works, but the repair is not finished
             symptoms.add(HealthProblem(HealthKind.PACEMAKER_WARNING, finding.place))
+    for result in ring.checks:
+        if result.outcome is CheckOutcome.FAILED:  # a diagnosis quotes the error, whose times and IDs may vary
+            letters = "".join(filter(str.isalpha, result.error))
+            symptoms.add(HealthProblem(HealthKind.CHECK_FAILED, letters, result.node))
     # A node that does not answer is one problem, but it matters to the doctor whether the others still count it.
     for view in ring.nodes:
         if view.name not in ring.members:

@@ -20,6 +20,7 @@ from corotui.monitor.membership import describe_membership_problem
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.services.check_result import CheckOutcome, failing_services
 from corotui.monitor.stability.text import describe_instability
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
@@ -52,6 +53,7 @@ class HealthKind(StrEnum):
     NO_PRIMARY = "no-primary"
     SERVICE_DOWN = "service-down"
     WRITES_BLOCKED = "writes-blocked"
+    CHECK_FAILED = "check-failed"
     GUEST_DOWN = "guest-down"
     PACEMAKER_STOPPED = "pacemaker-stopped"
     PMXCFS_FAILED = "pmxcfs-failed"
@@ -68,6 +70,9 @@ class HealthKind(StrEnum):
     """Pacemaker has not been queried, or is electing a DC."""
     PROBE_FAILED = "probe-failed"
     """The fault may be on the operator's machine, so this does not count as an outage."""
+    CHECK_NOT_APPROVED = "check-not-approved"
+    CHECK_NOT_RUN = "check-not-run"
+    CHECK_PENDING = "check-pending"
     CHANGE_UNFINISHED = "change-unfinished"
     MAINTENANCE = "maintenance"
     NO_SUCCESSOR = "no-successor"
@@ -116,6 +121,7 @@ _KINDS = {
         HealthKind.ACTIVE_TWICE,
         HealthKind.NO_PRIMARY,
         HealthKind.WRITES_BLOCKED,
+        HealthKind.CHECK_FAILED,
         HealthKind.PACEMAKER_STOPPED,
         HealthKind.PMXCFS_FAILED,
         HealthKind.NODE_UNCLEAN,
@@ -138,6 +144,9 @@ _KINDS = {
         HealthKind.UNKNOWN,
         HealthKind.NOT_READ,
         HealthKind.PROBE_FAILED,
+        HealthKind.CHECK_NOT_APPROVED,
+        HealthKind.CHECK_NOT_RUN,
+        HealthKind.CHECK_PENDING,
         HealthKind.REPLICATION_UNKNOWN,
     ),
     HealthState.DEGRADED: (
@@ -165,6 +174,12 @@ _KINDS = {
         HealthKind.OTHER,
         HealthKind.FAILED_EARLIER,
     ),
+}
+_OF_CHECKS = {
+    CheckOutcome.FAILED: (HealthKind.CHECK_FAILED, "fails"),
+    CheckOutcome.NOT_APPROVED: (HealthKind.CHECK_NOT_APPROVED, "is not approved"),
+    CheckOutcome.NOT_RUN: (HealthKind.CHECK_NOT_RUN, "could not run"),
+    CheckOutcome.PENDING: (HealthKind.CHECK_PENDING, "has no result yet"),
 }
 
 
@@ -232,11 +247,23 @@ def ring_document(ring: Ring) -> dict[str, object]:
         "expected": ring.expected_count,
         "members": list(ring.members),
         "nodes": [node.to_json() for node in ring.nodes],
-        "pacemaker": ring.pacemaker.to_json() if ring.pacemaker else None,
+        "pacemaker": _pacemaker_document(ring),
+        "checks": to_json_form(ring.checks),
         "stability": to_json_form(ring.stability),
         "change": ring.change.to_json() if ring.change else None,
         "findings": [finding.to_json() for finding in ring.findings],
     }
+
+
+def _pacemaker_document(ring: Ring) -> dict[str, object] | None:
+    """A service whose check fails is down here too, as in the overview and the metrics."""
+    if ring.pacemaker is None:
+        return None
+    document = ring.pacemaker.to_json()
+    if failing := failing_services(ring.checks):
+        down = {"state": ServiceState.DOWN.value}
+        document["services"] = [item.to_json() | (down if item.name in failing else {}) for item in ring.services]
+    return document
 
 
 def cluster_health(ring: Ring) -> Health:
@@ -423,6 +450,10 @@ def _client_problems(ring: Ring) -> Iterator[HealthProblem]:
     for service, attempt in ring.clients.items():
         if attempt.is_outage:
             yield HealthProblem(HealthKind.PROBE_FAILED, service, text=f"the probe of {service} fails")
+    for result in ring.checks:
+        if result.outcome in _OF_CHECKS:
+            kind, predicate = _OF_CHECKS[result.outcome]
+            yield HealthProblem(kind, result.service, text=f"the check of {result.service} {predicate}")
 
 
 def _daemon_problems(ring: Ring, state: Pacemaker) -> Iterator[HealthProblem]:

@@ -14,6 +14,7 @@ from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Severity
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.advise.health import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case, OwnRecords
 from corotui.diagnosis.doctor.checks.dead_nodes import pacemaker_names
 from corotui.diagnosis.doctor.collect.gather import EvidenceQueries
@@ -22,6 +23,7 @@ from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.model import IncidentReport
+from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import find_unfinished
 from corotui.errors import is_known_error
@@ -30,8 +32,10 @@ from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.store import recent_past, replication_history
 from corotui.monitor.quorum_device.qnetd import QnetdReport
+from corotui.monitor.services.checks import check_findings, check_services
 from corotui.monitor.stability.model import RECENT
 from corotui.ssh.fanout import Shells
+from corotui.ssh.shell import Shell
 from corotui.stack.logs.gap_text import gap_text
 from corotui.workflow.declarations import forget_declarations, read_declarations
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes
@@ -172,9 +176,31 @@ class Examiner(Operations):
         self.started = None
         with noting_gaps(log):
             found = await examination
+        found = await self._with_checks(found, shells)
         assert found.case is not None
         records = self._read_records(found)
         return replace(found.case, now=time.time(), records=records), preliminary(found, records)
+
+    async def _with_checks(self, found: Examination, shells: Shells) -> Examination:
+        """Return the examination with the results of the services' checks."""
+        assert found.case is not None
+        context = found.case.context
+        services = self.state.cluster.services
+        if not any(service.check for service in services):
+            return found
+
+        async def shell(node: str) -> Shell:
+            return shells.shell(node)
+
+        if self.agents is Agents.NONE and self.state.ring is not None:
+            results = self.state.ring.checks  # an automatic diagnosis must not add to the load of a hung service
+        else:
+            approved = partial(is_approved, self.directory.path)
+            results = await check_services(diagnosed_ring(context, ()), services, approved, shell)
+        first, *others = context.nodes
+        nodes = (replace(first, checks=results), *others)
+        case = replace(found.case, context=replace(context, nodes=nodes))
+        return replace(found, findings=(*found.findings, *check_findings(results)), nodes=nodes, case=case)
 
     async def _query_qnetd(self, host: str, cluster_name: str) -> QnetdReport:
         if not self.may_log_in:

@@ -7,11 +7,12 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
 from dataclasses import field, replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from corotui.changes.failover_test.record import read_failover
 from corotui.classes import dataclass
 from corotui.cluster.events import StepChanged
+from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
 from corotui.engine.record.recorder import close_ended_elsewhere
@@ -30,6 +31,8 @@ from corotui.monitor.journal_stream import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.services.check_result import failing_services
+from corotui.monitor.services.checks import CheckTracker, CheckWatch
 from corotui.monitor.services.probes import ProbeWatch
 from corotui.monitor.services.query import OpenShell
 from corotui.monitor.stability.model import RECENT, WEEK
@@ -65,6 +68,7 @@ class WatchedRing(Operations):
     local: LocalState
     diagnoses_unasked: bool = field(default=False, init=False)
     """True if a symptom starts a diagnosis in the background."""
+    _check_events: CheckTracker = field(default_factory=CheckTracker, init=False)
 
     @cached_property
     def _bugs(self) -> BugLog:
@@ -99,6 +103,23 @@ class WatchedRing(Operations):
     def _with_outside_changes(self, ring: Ring) -> Ring:
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
+    async def _with_checks(
+        self, changes: AsyncGenerator[Ring | RingEvent, None], shell: OpenShell, stability: StabilityWatch
+    ) -> AsyncGenerator[Ring | RingEvent, None]:
+        """Yield the changes with the results of the services' checks, and the events of those."""
+        approved = partial(is_approved, self.directory.path)
+        checks = CheckWatch(self.state.cluster.services, approved, shell, self._bugs)
+        async with aclosing(changes), aclosing(checks):
+            async for change in changes:
+                if isinstance(change, RingEvent):
+                    yield change
+                    continue
+                ring = checks.added_to(change)
+                stability.note_failing(failing_services(ring.checks))
+                yield ring
+                for event in self._check_events.update(ring, time.time()):
+                    yield event
+
     async def _changes(
         self,
         interval: float,
@@ -118,6 +139,7 @@ class WatchedRing(Operations):
         changes = watch_ring(
             connections, expected, interval=interval, changes=tracker, stability=stability, bugs=self._bugs
         )
+        changes = self._with_checks(changes, connections.shell, stability)
         if self.diagnoses_unasked:
             changes = unasked.added_to(changes)
         disabled = nullcontext(lambda _: None)

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from dataclasses import replace
+from functools import partial
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import by_severity
+from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.checks import check_services, with_checks
 from corotui.monitor.services.probes import try_services, with_attempts
-from corotui.monitor.services.query import query_blocked, query_ha, query_replicas, timed_operations
+from corotui.monitor.services.query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import read_ring_logs, stability_of
 from corotui.monitor.stability.model import RingPast
 from corotui.ssh.batch import QueryBatch
@@ -30,12 +34,14 @@ class StatusQuery(Operations):
     directory: Directory
     shells: NodeShells
 
-    async def query(self, *, for_overview: bool = False, look_back: float = 0.0, probes: bool = False) -> Ring:
+    async def query(
+        self, *, for_overview: bool = False, look_back: float = 0.0, probes: bool = False, checks: bool = False
+    ) -> Ring:
         """Query the cluster state on all nodes once. An unreachable node is reported with its error.
 
         `for_overview` also queries blocked actions and the guests of Proxmox HA. With `look_back`, corosync's
-        log of that many seconds is read in the same round trip, for the stability. `probes` tries the services as a
-        client.
+        log of that many seconds is read in the same round trip, for the stability. `probes` runs the probes and the
+        checks of the services, and `checks` only their checks.
         """
         async with self.store.busy("querying the cluster"):
             shells = await self.shells.open()
@@ -52,8 +58,8 @@ class StatusQuery(Operations):
             if answers and pacemaker is not None and cib is not None:
                 pacemaker = with_redundancy(pacemaker, cib.config, answers)
             ring = with_pacemaker(ring, pacemaker, None if cib is None else cib.config)
-            if probes:
-                ring = with_attempts(ring, await try_services(ring, self.state.cluster.services, connections.shell))
+            if probes or checks:
+                ring = await self._with_clients(ring, connections.shell, has_probes=probes)
             if for_overview:
                 scheduler = await query_blocked(pacemaker, cib, connections.shell)
                 ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))
@@ -61,6 +67,14 @@ class StatusQuery(Operations):
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
             return with_unfinished(ring, self.directory)
+
+    async def _with_clients(self, ring: Ring, shell: OpenShell, *, has_probes: bool) -> Ring:
+        services = self.state.cluster.services
+        approved = partial(is_approved, self.directory.path)
+        attempts, results = await asyncio.gather(
+            try_services(ring, services if has_probes else (), shell), check_services(ring, services, approved, shell)
+        )
+        return with_checks(with_attempts(ring, attempts), results)
 
     def recorded_causes(self, ring: Ring, look_back: float) -> list[RingEvent]:
         """Return the causes that a console or `watch` has diagnosed in the last `look_back` seconds, if they last."""

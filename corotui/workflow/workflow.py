@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from corotui.workflow.review import Resilience
     from corotui.workflow.ring import WatchedRing
     from corotui.workflow.rollout import Rollout
+    from corotui.workflow.service_checks import CheckSetup
     from corotui.workflow.status import StatusQuery
 
 
@@ -86,6 +87,13 @@ class Workflow(StateStore):
         from corotui.workflow.ring import WatchedRing
 
         return WatchedRing(self, self.directory, self.shells, self.local)
+
+    @cached_property
+    def checks(self) -> CheckSetup:
+        """Tries, saves and approves the checks of the services."""
+        from corotui.workflow.service_checks import CheckSetup
+
+        return CheckSetup(self, self.directory, self.shells, self.local)
 
     @cached_property
     def doctor(self) -> Doctor:

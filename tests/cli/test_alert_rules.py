@@ -19,6 +19,8 @@ from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, DeviceView, Ring
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
+from corotui.monitor.services.checks import with_checks
 from corotui.monitor.services.probes import with_attempts
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -140,6 +142,32 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
             * 2
         ],
         {0: [], 1: ["ClusterProbeFailed cluster=db"]},
+    ),
+    "check that fails": (
+        [
+            [
+                text(
+                    with_checks(
+                        scrapes.with_replica(ReplicaState.IN_SYNC), [ServiceCheckResult("db", CheckOutcome.FAILED)]
+                    )
+                )
+            ]
+            * 2
+        ],
+        {0: [], 1: ["ClusterServiceDown cluster=db service=db state=down"]},
+    ),
+    "check that cannot run": (
+        [
+            [
+                text(
+                    with_checks(
+                        scrapes.with_replica(ReplicaState.IN_SYNC), [ServiceCheckResult("db", CheckOutcome.NOT_RUN)]
+                    )
+                )
+            ]
+            * 6
+        ],
+        {4: [], 5: ["ClusterCheckNotRunning cluster=db service=db"]},
     ),
     "slow replication": (
         [[text(scrapes.with_replica(ReplicaState.CATCHING_UP))] * 31],

@@ -22,7 +22,7 @@ BAN = GridItem("web", constrained="web")
 
 @pytest.mark.parametrize(
     ("subject", "keys"),
-    [("node1", "SMCs"), (GridItem("pgsql"), "mC"), (GridItem("web"), "mCx"), (BAN, "x"), (GridItem("ipmi"), "C")],
+    [("node1", "SMCs"), (GridItem("pgsql"), "mCH"), (GridItem("web"), "mCxH"), (BAN, "x"), (GridItem("ipmi"), "C")],
 )
 async def test_menu_offers_the_actions_of_the_selection_and_fits_80x24(subject: object, keys: str) -> None:
     async with console(overviews.failed_group()) as ui:

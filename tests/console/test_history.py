@@ -77,7 +77,7 @@ def running(name: str) -> Resource:
 
 def test_header_counts_running_services_if_that_fits() -> None:
     lines = [header(width, running("db"), running("vip")) for width in (80, 56)]
-    assert ["2 services up" in line for line in lines] == [True, False]
+    assert ["2 services started" in line for line in lines] == [True, False]
     assert all("quorate, 3 of 3 members" in line for line in lines)
 
 

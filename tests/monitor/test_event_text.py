@@ -15,7 +15,10 @@ from corotui.monitor.events.kinds import HISTORY_ONLY, EventFields, EventKind, E
 from corotui.monitor.events.released_text import RELEASED_TEXTS
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.model import RingEvent
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
+from corotui.monitor.services.checks import CheckTracker
 from corotui.workflow.unasked_diagnosis import diagnosed_event
+from tests.support import overviews
 from tests.support.console_states import FIREWALL
 from tests.support.event_scenarios import released_form, scenarios
 from tests.support.fencing_logs import FAILED_RESOURCE, NOT_FENCED
@@ -28,7 +31,12 @@ current_scenarios = cache(scenarios)
 def all_events() -> list[RingEvent]:
     logged = (logged_events(log_set(log), START).events for log in (FAILED_RESOURCE, NOT_FENCED))
     diagnosed = [diagnosed_event(FIREWALL, "open UDP 5405 on node3")]
-    return [event for events in (*current_scenarios().values(), *logged, diagnosed) for event in events]
+    tracker = CheckTracker()
+    checked = []
+    for outcome in (CheckOutcome.FAILED, CheckOutcome.PASSED):
+        result = ServiceCheckResult("pgsql", outcome, "node2", "read-only")
+        checked += tracker.update(replace(overviews.database().ring, checks=(result,)), START + len(checked))
+    return [event for events in (*current_scenarios().values(), *logged, diagnosed, checked) for event in events]
 
 
 def test_scenarios_produce_every_event_kind() -> None:

@@ -43,6 +43,8 @@ from corotui.monitor.overview.text import describe_health, describe_trouble
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.proxmox.ha import HaGuest, HaStatus
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
+from corotui.monitor.services.checks import with_checks
 from corotui.monitor.services.probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
 from corotui.stack.facts.model import NodeFacts
@@ -155,6 +157,10 @@ EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.UNMANAGED: database(replace(DB, managed=False)),
     HealthKind.REPLICATION_UNKNOWN: replicating(ReplicaState.UNKNOWN),
     HealthKind.PROBE_FAILED: with_attempts(database(), {"pgsql": ClientAttempt("TCP port 5432", "refused")}),
+    HealthKind.CHECK_FAILED: with_checks(database(), [ServiceCheckResult("pgsql", CheckOutcome.FAILED)]),
+    HealthKind.CHECK_NOT_APPROVED: with_checks(database(), [ServiceCheckResult("pgsql", CheckOutcome.NOT_APPROVED)]),
+    HealthKind.CHECK_NOT_RUN: with_checks(database(), [ServiceCheckResult("pgsql", CheckOutcome.NOT_RUN)]),
+    HealthKind.CHECK_PENDING: with_checks(database(), [ServiceCheckResult("pgsql", CheckOutcome.PENDING)]),
     HealthKind.NO_SSH: corosync(reachable=False),
     HealthKind.PACEMAKER_WARNING: database(cib=replace(scores(1000, 1001, 990), devices=(DISABLED_DEVICE,))),
     HealthKind.SERVICE_PARTIAL: database(vip=replace(VIP, nodes=(), is_off=True)),

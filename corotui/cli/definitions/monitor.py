@@ -72,13 +72,15 @@ def _add_watch_options(parser: Parser, *, interval: float) -> None:
 The exit code is 1 if corosync, Pacemaker or a service has a fault, or a change is unfinished. It is 0 for a cluster
 that is only degraded, as with an unfit standby, or at risk, as with a database without fencing.
 
+A service's `check` in cluster.toml runs on its node, once you have approved it; see `corotui man checks`.
+
 --all prints one line per cluster, most severe problem first, and never prompts. It connects to the clusters that you
 have opened before, to the clusters in their sibling directories, and to the clusters in DIR and its subdirectories.
 
 --check acts as a plugin for Nagios, Icinga and compatible systems. It prints one line with performance data and uses
 their exit codes: 0 OK, 1 WARNING (quorate, but faulty, degraded, at risk or not fully checked), 2 CRITICAL (no
-quorum, two quorate partitions, a failed or missing primary, or a Pacemaker error), 3 UNKNOWN (nodes that may have
-quorum are unreachable, or the check failed).""",
+quorum, two quorate partitions, a failed or missing primary, a service that fails its check, or a Pacemaker error),
+3 UNKNOWN (nodes that may have quorum are unreachable, or the query failed).""",
     examples={
         "corotui status root@db1": "Show the cluster that db1 belongs to",
         "corotui status db": "Show the cluster of the directory db",
@@ -91,6 +93,8 @@ def status(parser: Parser) -> None:
     mode = parser.add_mutually_exclusive_group()
     add_flag(mode, "--check", help="print one line and exit with a monitoring plugin's exit code")
     add_flag(mode, "--all", help="query all clusters: those opened before, their sibling directories, and those in DIR")
+    add_flag(mode, "--approve-checks", help="first show the new checks of cluster.toml, and prompt to approve them")
+    add_flag(parser, "--yes", help="with --approve-checks, do not prompt")
 
 
 @GROUP.command(

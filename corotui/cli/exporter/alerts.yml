@@ -59,6 +59,17 @@ groups:
           description: Pacemaker has started the service, but the exporter cannot connect to its probe.
           command: corotui doctor
 
+      # A check that fails makes its service "down", which raises ClusterServiceDown.
+      - alert: ClusterCheckNotRunning
+        expr: ha_cluster_pacemaker_service_check{outcome=~"not-run|not-approved"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The check of service {{ $labels.service }} of cluster {{ $labels.cluster }} does not run.
+          description: The check cannot run on its node, or the exporter's user has not approved it.
+          command: corotui status
+
       - alert: ClusterReplicationBroken
         expr: max without (state) (ha_cluster_replica_state{state=~"behind|disconnected|diverged|unknown"}) == 1
         for: 2m

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import field
 from typing import Final
 
@@ -18,6 +18,7 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
+from corotui.monitor.services.check_result import CheckOutcome, failing_services
 from corotui.monitor.stability.model import DisturbanceKind, Stability
 from corotui.monitor.tools import ring_sequence
 from corotui.stack.facts.pmxcfs import PmxcfsState
@@ -79,6 +80,7 @@ _METRICS: Final = {
         "resource node agent",
     ),
     "pacemaker_service_state": ("Whether the service is up, degraded, down, disabled or unknown.", "service state"),
+    "pacemaker_service_check": ("Whether the service's check has this outcome.", "service outcome"),
     "pacemaker_service_lacks_successor": ("Whether the service works, but no node could take over.", "service"),
     "pacemaker_service_nodes": ("The nodes on which the service's main resource works, by role.", "service node role"),
     "replica_state": ("Whether the instance is in-sync, behind, disconnected and so on.", "resource node state"),
@@ -136,9 +138,10 @@ def ring_metrics(
         *_node_samples(ring, now),
         *_readable_samples(ring, now),
         *_guest_samples(ring),
+        *_check_samples(ring),
     ]
     if ring.pacemaker is not None:
-        samples += _pacemaker_samples(ring.pacemaker)
+        samples += _pacemaker_samples(ring.pacemaker, failing_services(ring.checks))
     if ring.stability is not None:
         samples += _stability_samples(ring.stability)
     if events is not None:
@@ -277,7 +280,7 @@ def _link_samples(view: NodeView, *, limit: int) -> Iterator[Sample]:
             yield "link_mtu_bytes", link.mtu, ends
 
 
-def _pacemaker_samples(state: Pacemaker) -> Iterator[Sample]:
+def _pacemaker_samples(state: Pacemaker, failing: Collection[str]) -> Iterator[Sample]:
     if state.standing in (PacemakerStatus.KNOWN, PacemakerStatus.STARTING, PacemakerStatus.STOPPED):
         yield "pacemaker_running", state.standing is not PacemakerStatus.STOPPED, ()
     if state.standing is not PacemakerStatus.KNOWN:
@@ -285,7 +288,7 @@ def _pacemaker_samples(state: Pacemaker) -> Iterator[Sample]:
     yield "pacemaker_maintenance_mode", state.maintenance, ()
     for node in state.nodes:
         yield "pacemaker_nodes", 1, (node.name, "remote" if node.is_remote else "member", node.state)
-    yield from _service_samples(state)
+    yield from _service_samples(state, failing)
     for resource in state.resources:
         for name in resource.nodes or ("",):
             yield "pacemaker_resources", bool(name), (resource.name, name, resource.agent)
@@ -301,11 +304,12 @@ def _replica_samples(resource: Resource) -> Iterator[Sample]:
         yield "replica_synchronous", replica.commits_wait, (resource.name, node)
 
 
-def _service_samples(state: Pacemaker) -> Iterator[Sample]:
+def _service_samples(state: Pacemaker, failing: Collection[str]) -> Iterator[Sample]:
     for resource in state.service_resources:
         yield from _replica_samples(resource)
     for service in state.services:
-        yield from _state_samples("pacemaker_service_state", service.name, service.state_for_clients)
+        shown = ServiceState.DOWN if service.name in failing else service.state_for_clients
+        yield from _state_samples("pacemaker_service_state", service.name, shown)
         if not service.is_working:
             continue
         main = service.main
@@ -315,6 +319,12 @@ def _service_samples(state: Pacemaker) -> Iterator[Sample]:
         is_probed = all(resource.is_probed for resource in service.resources)
         if not state.is_unread and (is_probed or service.lacks_successor):
             yield "pacemaker_service_lacks_successor", service.lacks_successor, (service.name,)
+
+
+def _check_samples(ring: Ring) -> Iterator[Sample]:
+    for result in ring.checks:
+        for outcome in CheckOutcome:
+            yield "pacemaker_service_check", outcome is result.outcome, (result.service, outcome)
 
 
 def _guest_samples(ring: Ring) -> Iterator[Sample]:

@@ -171,6 +171,7 @@ _ALL = (
     _local("later", "greater_than_sign", "ring"),
     BindableAction("write-report", "E", ("ring",), former_key="w"),
     BindableAction("fold", "space", ("ring",), is_named_only=True),
+    _action("service-check", "H"),
     _action("standby", "S"),
     _action("maintenance", "M"),
     _action("move", "m"),

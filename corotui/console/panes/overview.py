@@ -33,6 +33,7 @@ from corotui.console.render.overview import (
 )
 from corotui.console.render.reboot import is_explained, planned_condition, render_interruption, render_reboot
 from corotui.console.render.ring import as_planned, render_events, render_quorum_services
+from corotui.console.service_check import check_key
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
@@ -272,7 +273,8 @@ class OverviewPane(ClusterPane):
         test = failover_key(self.console)
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
-        return (self._fix_key(), reboot, test, *actions, *corosync, refresh, self._fold_key())
+        check = check_key(self.console, selected)
+        return (self._fix_key(), reboot, test, *actions, check, *corosync, refresh, self._fold_key())
 
     def text_to_copy(self) -> tuple[str, str]:
         lines = next_command(self.state)

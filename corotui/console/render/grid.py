@@ -25,6 +25,7 @@ from corotui.console.render.layout import (
 )
 from corotui.monitor.overview.grid import GridCell, GridRow, InstanceState, RowKind
 from corotui.monitor.overview.model import Overview
+from corotui.monitor.services.check_result import CheckOutcome
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.values import INFINITY, format_score
@@ -61,6 +62,13 @@ _CELL_LOOKS: dict[InstanceState, tuple[str, str, StyleName]] = {
     InstanceState.STOPPED: ("todo", "stopped", "context"),
 }
 """The glyph, word and style of each state that is not an action in progress."""
+_CHECK_NOTES: dict[CheckOutcome, tuple[str, str, StyleName]] = {
+    CheckOutcome.PASSED: ("done", "Its check passes.", ""),
+    CheckOutcome.FAILED: ("failed", "Its check fails.", "broken"),
+    CheckOutcome.NOT_RUN: ("needs", "Its check could not run.", "needs"),
+    CheckOutcome.NOT_APPROVED: ("needs", "Its check is not approved.", "needs"),
+    CheckOutcome.PENDING: ("todo", "Its check has no result yet.", "context"),
+}
 
 
 class GridItem(NamedTuple):
@@ -261,12 +269,14 @@ def _joined(columns: Sequence[StyledLine]) -> StyledLine:
 
 
 def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
-    """Return the sentences below a service: blocked actions, failures, and whether another node could take over."""
+    """Return the sentences below a service: its check, blocked actions, failures, and who could take over."""
     rows: list[Row] = []
 
     def add(glyph: str, text: str, style: StyleName) -> None:
         rows.extend(context.text(text, style=style, first=StyledLine("  ", mark(glyph))))
 
+    if row.check is not None:
+        add(*_CHECK_NOTES[row.check])
     if row.blocked_shutdowns:
         add("failed", f"The shutdown of {format_list(row.blocked_shutdowns, most=2)} is blocked.", "broken")
     for action in row.blocked_actions[:_MAX_NOTES]:

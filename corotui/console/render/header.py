@@ -29,7 +29,7 @@ from corotui.workflow.state import Step, WorkflowState
 
 _SEPARATOR = " · "
 _DIAGNOSED = {
-    HealthKind.SERVICE_DOWN: "clients cannot use {names}",
+    HealthKind.SERVICE_DOWN: "clients probably cannot use {names}",
     HealthKind.UNKNOWN: "clients may be unable to use {names}",
 }
 _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
@@ -212,7 +212,7 @@ def _describe_unchecked(ring: Ring) -> str:
 
 def _describe_services(overview: Overview) -> str:
     up = [row for row in overview.rows if row.state is ServiceState.UP and row.kind is not RowKind.FENCE_DEVICE]
-    return f"{format_count(len(up), 'service')} up{_SEPARATOR}" if up else ""
+    return f"{format_count(len(up), 'service')} started{_SEPARATOR}" if up else ""
 
 
 def _describe_setup(state: WorkflowState) -> StyledLine:

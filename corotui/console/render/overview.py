@@ -21,12 +21,14 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
+from corotui.monitor.health import HealthKind
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
+from corotui.monitor.services.coverage import describe_no_failure, describe_untested_clients
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -63,7 +65,7 @@ def render_problems(
     *,
     is_busy: bool = False,
 ) -> list[Row]:
-    """Return the `most` worst findings on one line each, or else that nothing has failed, if that is known.
+    """Return the `most` worst findings on one line each, or else that no failure is reported.
 
     The rows of diagnosed `causes` take the place of the findings. No key is suggested while the console `is_busy`.
     """
@@ -81,7 +83,7 @@ def render_problems(
     if causes:
         rows += causes
     elif findings := _render_findings(ring, context, most):
-        rows += findings + ([] if failover or is_busy else context.note(_ASK_DOCTOR, first="  "))
+        rows += findings + ([] if failover or is_busy else context.note(_advice(overview), first="  "))
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
@@ -90,8 +92,23 @@ def render_problems(
         text = describe_margin(ring.stability) if is_only_token else describe_counts(ring.stability)
         rows += context.text(text, style="needs", first=mark("needs"))
     if not rows and not overview.troubles:
-        rows += context.text("Nothing has failed.", first=mark("done"))
+        rows += _render_no_failure(ring, context)
     return rows
+
+
+def _advice(overview: Overview) -> str:
+    if overview.troubles and overview.troubles[0].kind is HealthKind.CHECK_NOT_APPROVED:
+        return "Select the service and press H to read and approve its check."
+    return _ASK_DOCTOR
+
+
+def _render_no_failure(ring: Ring, context: RenderContext) -> list[Row]:
+    """A tick means verified, so it needs a check of every service. The rows of the services show those."""
+    untested = describe_untested_clients(ring)
+    if not untested:
+        return context.text(describe_no_failure(ring), first=mark("done"))
+    key = " H adds a check." if ring.services else ""
+    return context.text(f"{describe_no_failure(ring)} {untested}{key}", first=mark("up"))
 
 
 def _is_blocked(ring: Ring) -> bool:

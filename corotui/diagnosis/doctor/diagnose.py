@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.advise.client_impact import describe_impact
+from corotui.diagnosis.doctor.advise.client_impact import describe_impact, describe_tested_clients
 from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
 from corotui.diagnosis.doctor.advise.health import diagnosed_ring, with_outages
 from corotui.diagnosis.doctor.advise.next_step import guide
@@ -98,7 +98,9 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     if any(finding.role is Role.PROBLEM for finding in findings):
         has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
         clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
-        guidance = replace(guidance, clients=clients)
+    else:
+        clients = describe_tested_clients(ring)
+    guidance = replace(guidance, clients=clients)
     return Assessment(tuple(findings), guidance, health, with_failed_fixes)
 
 

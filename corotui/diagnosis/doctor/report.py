@@ -20,6 +20,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, with_ef
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
+from corotui.diagnosis.doctor.advise.health import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -31,6 +32,7 @@ from corotui.diagnosis.review.text import HEADINGS, TEST_HEADINGS, last_test_cel
 from corotui.errors import FileError
 from corotui.monitor.history.legacy import with_error_reason
 from corotui.monitor.node_report import parse_report
+from corotui.monitor.services.coverage import describe_coverage
 from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import PortUse
@@ -222,6 +224,12 @@ _SHOWN_OUTPUTS = {
 _SEVERITY_LABELS = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "note", Severity.OK: "OK"}
 
 
+def _clients(bundle: Bundle) -> list[str]:
+    """Return the paragraph about the services that a check has, or has not, tested."""
+    text = describe_coverage(diagnosed_ring(build_context(bundle.cluster, bundle.nodes, bundle.conf), ()))
+    return [_element("p", text)] if text else []
+
+
 def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
     """Return the report as an HTML page. `findings` is the diagnosis of the bundle."""
     name = bundle.cluster.name
@@ -232,6 +240,7 @@ def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
         _element("h2", "Findings"),
         *map(_finding, with_effects_folded(findings, None)),
         *([] if findings else [_element("p", "No problems found.")]),
+        *_clients(bundle),
         *_incidents(bundle),
         *_review(bundle.review),
         _element("h2", "Membership reported by each node"),

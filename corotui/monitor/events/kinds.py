@@ -55,6 +55,8 @@ class EventKind(StrEnum):
     RESOURCE_DEMOTED = "resource-demoted"
     REPLICATION_BROKEN = "replication-broken"
     REPLICATION_RESTORED = "replication-restored"
+    CHECK_FAILED = "check-failed"
+    CHECK_RESTORED = "check-restored"
     STANDBY_STARTED = "standby-started"
     STANDBY_ENDED = "standby-ended"
     MAINTENANCE_STARTED = "maintenance-started"
@@ -160,13 +162,13 @@ class EventFields:
     changes: tuple[str, ...] = ()
     """Human-readable descriptions of the settings that a reload changed."""
     resource: str | None = None
-    """The name of the Pacemaker resource."""
+    """The name of the Pacemaker resource or service."""
     operator: str | None = None
     """The user who made the change."""
     title: str | None = None
     """The human-readable title of an operation, or the headline of a diagnosed problem."""
     error: str | None = None
-    """The node's error message, or the exit reason of a failed resource action."""
+    """The node's error message, the exit reason of a failed resource action, or the error of a check."""
     until: float | None = None
     """When monitoring resumed, in Unix seconds."""
     action: str | None = None

@@ -61,6 +61,8 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.RESOURCE_DEMOTED: "{resource} is no longer promoted on {node}",
     EventKind.REPLICATION_BROKEN: "{resource} on {node} is {replication}",
     EventKind.REPLICATION_RESTORED: "{resource} on {node} is in sync again",
+    EventKind.CHECK_FAILED: "the check of {resource} failed on {node}",
+    EventKind.CHECK_RESTORED: "the check of {resource} passes again",
     EventKind.STANDBY_STARTED: "{node} entered standby",
     EventKind.STANDBY_ENDED: "standby ended on {node}",
     EventKind.MAINTENANCE_STARTED: "maintenance mode started on {node}",
@@ -149,7 +151,9 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"from {_names(fields.peers)}"
         case EventKind.LINK_UP if fields.seconds is not None:
             return f"down for {format_duration(fields.seconds)}"
-        case EventKind.RESOURCE_FAILED:
+        case EventKind.CHECK_RESTORED if fields.seconds:
+            return f"after {format_duration(fields.seconds)}"
+        case EventKind.RESOURCE_FAILED | EventKind.CHECK_FAILED:
             return ": ".join(filter(None, (fields.action, fields.error)))
         # An outage begins before Pacemaker notices it, for example by token + consensus if a node fails.
         case EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds:

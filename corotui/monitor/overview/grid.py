@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from corotui.classes import dataclass
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import UNFENCED, NodeCondition, OverviewNode
+from corotui.monitor.services.check_result import CheckOutcome
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.redundancy import successors
 from corotui.stack.pacemaker.replica import Replica
@@ -93,6 +94,8 @@ class GridRow:
     """The resource whose cells the row has, or "" if it combines those of its parts."""
     leftovers: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The constraints that move and ban commands have left, by the resource, group or clone that they restrict."""
+    check: CheckOutcome | None = None
+    """The outcome of the service's check; None if it has none, or is not started."""
 
     @property
     def is_working_device(self) -> bool:
@@ -130,14 +133,23 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
     rows: list[GridRow] = []
     if ring.pacemaker is not None:
         grid = _Grid(ring.pacemaker, ring.cib, ring.scheduler, nodes)
-        for service in ring.pacemaker.services:
-            row = grid.service_row(service)
-            attempt = ring.clients.get(service.name)
-            rows.append(replace(row, state=ServiceState.UNKNOWN) if attempt and attempt.is_outage else row)
+        rows += [_as_clients_see_it(grid.service_row(service), ring) for service in ring.pacemaker.services]
         rows += map(grid.device_row, ring.pacemaker.fence_devices)
     if ring.ha is not None:
         rows += guest_rows(ring.ha, nodes)
     return tuple(sorted(rows, key=_urgency))
+
+
+def _as_clients_see_it(row: GridRow, ring: Ring) -> GridRow:
+    """Return a service's row with the results of its check and its probe."""
+    check = next((result.outcome for result in ring.checks if result.service == row.name), None)
+    attempt = ring.clients.get(row.name)
+    state = row.state
+    if check is CheckOutcome.FAILED:
+        state = ServiceState.DOWN
+    elif attempt is not None and attempt.is_outage:
+        state = ServiceState.UNKNOWN
+    return replace(row, state=state, check=check)
 
 
 def _urgency(row: GridRow) -> tuple[bool, bool, int, bool]:

@@ -97,8 +97,9 @@ def _unfenceable(ring: Ring) -> tuple[str, ...]:
 
 
 def _has_same_services(ring: Ring, other: Ring) -> bool:
-    is_same_pacemaker = ring.pacemaker is other.pacemaker and ring.cib is other.cib and ring.clients == other.clients
-    return is_same_pacemaker and ring.scheduler is other.scheduler and ring.ha is other.ha
+    is_same_pacemaker = ring.pacemaker is other.pacemaker and ring.cib is other.cib
+    has_same_results = ring.clients == other.clients and ring.checks == other.checks
+    return is_same_pacemaker and has_same_results and ring.scheduler is other.scheduler and ring.ha is other.ha
 
 
 def are_services_unread(ring: Ring) -> bool:

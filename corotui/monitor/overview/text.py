@@ -25,6 +25,10 @@ _SENTENCES = {
     HealthKind.GUEST_DOWN: "{names} {is} down",
     HealthKind.UNKNOWN: "the state of {names} is unknown",
     HealthKind.PROBE_FAILED: "the probe of {names} fails",
+    HealthKind.CHECK_FAILED: "the {check} of {names} {fails}",
+    HealthKind.CHECK_NOT_APPROVED: "the {check} of {names} {is} not approved",
+    HealthKind.CHECK_NOT_RUN: "the {check} of {names} could not run",
+    HealthKind.CHECK_PENDING: "the {check} of {names} {has} no result yet",
     HealthKind.MAINTENANCE: "maintenance mode is on",
     HealthKind.NO_SUCCESSOR: "{names} cannot fail over",
     HealthKind.DEVICE_FAILED: "{names} cannot fence",
@@ -41,6 +45,7 @@ _SENTENCES = {
     HealthKind.OTHER: "a finding needs attention",
     HealthKind.FAILED_EARLIER: "{names} failed earlier",
 }
+_PLURALS = {"is": "are", "has": "have", "check": "checks", "fails": "fail"}
 _IN_SHORT = {HealthKind.UNSTABLE: "unstable", HealthKind.PACEMAKER_WARNING: "at risk"}
 _NODE_SENTENCES = {
     NodeCondition.HUNG: "no answer from corosync on {names}",
@@ -69,8 +74,8 @@ def describe_trouble(trouble: Trouble, *, counts: bool = False) -> str:
     names = format_list(trouble.names, most=_NAMES_IN_HEADLINE)
     if counts and trouble.kind is not HealthKind.LINK:
         names = format_count(len(trouble.names), "node" if trouble.condition else _NOUNS.get(trouble.kind, "service"))
-    verbs = {"is": "is", "has": "has"} if len(trouble.names) == 1 else {"is": "are", "has": "have"}
-    return sentence.format(names=names, **verbs)
+    words = {word: word for word in _PLURALS} if len(trouble.names) == 1 else _PLURALS
+    return sentence.format(names=names, **words)
 
 
 def describe_health(ring: Ring) -> str:

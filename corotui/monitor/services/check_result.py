@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import field
 from enum import StrEnum
 
@@ -36,3 +37,8 @@ class ServiceCheckResult:
     """The URL or the command, without the parts that may be secret."""
     at: float | None = field(default=None, compare=False)
     """When the check ended, in Unix seconds by this machine's clock; None if it has not run."""
+
+
+def failing_services(results: Iterable[ServiceCheckResult]) -> frozenset[str]:
+    """Return the services that every view shows as down, although Pacemaker has started them."""
+    return frozenset(result.service for result in results if result.outcome is CheckOutcome.FAILED)

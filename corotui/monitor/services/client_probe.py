@@ -57,11 +57,11 @@ def describe_probe(probe: ClientProbe | None) -> str:
     if probe.others:
         return format_list([describe_probe(item) for item in (replace(probe, others=()), *probe.others)])
     if probe.command:
-        return verbatim(excerpt(_public_part(probe.command), _MAX_COMMAND))
+        return verbatim(excerpt(public_command(probe.command), _MAX_COMMAND))
     return f"TCP port {probe.port} of {probe.host}"
 
 
-def _public_part(command: str) -> str:
+def public_command(command: str) -> str:
     """Return the first program, and each known client with its arguments. Any other word may be a password."""
     shown: list[str] = []
     is_start = True

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.model import ClientProbe, ProbeHealth, ServiceChecks
 from corotui.cluster.phrasing import format_list
@@ -130,10 +130,10 @@ def probe_findings(attempts: Mapping[str, ClientAttempt]) -> Iterator[Finding]:
             PROBE_FAILED,
             f"{service} is started, but its probe fails from this machine ({attempt.error}).",
             place=service,
-            why="Pacemaker has not noticed a failure, so it does not recover the service.",
+            why="Pacemaker does not use this probe, so it does not recover the service because of it.",
             evidence=(Evidence(f"{attempt.probe} has failed twice", source="cluster.toml"),),
             remedies=(Remedy(f"find out who can use {service}", privileged=False, manual=_ADVICE),),
-            basis=unaudited(False),  # the fault may be on this machine
+            basis=SEEN,
             about=(Subject(Part.SERVICE, service),),
         )
         if attempt.doubt:

@@ -35,7 +35,9 @@ class ReadingLog:
         self._loads: dict[str, NodeLoad] = {}
         self._seen: dict[str, NodeLoad] = {}
         self._states: dict[str, tuple[str, str]] = {}
-        self._source: object = None
+        self._source: tuple[object, frozenset[str]] = (None, frozenset())
+        self.failing: frozenset[str] = frozenset()
+        """The started services whose check fails."""
 
     def observe(self, ring: Ring, now: float) -> bool:
         """Note a cluster state. Return True if that has added something."""
@@ -55,13 +57,14 @@ class ReadingLog:
 
     def _observe_services(self, ring: Ring, now: float) -> bool:
         state = ring.pacemaker
-        if state is self._source:
+        if state is self._source[0] and self.failing == self._source[1]:
             return False
-        self._source = state
+        self._source = (state, self.failing)
         states = {}
         for service in ring.services:
             nodes = service.main.promoted if service.main.needs_promotion else service.main.nodes
-            states[service.name] = (service.state_for_clients.value, nodes[0] if len(nodes) == 1 else "")
+            shown = ServiceState.DOWN if service.name in self.failing else service.state_for_clients
+            states[service.name] = (shown.value, nodes[0] if len(nodes) == 1 else "")
         missing = "" if state is not None and state.resources else ServiceState.UNKNOWN.value
         states |= {name: (missing, "") for name, known in self._states.items() if name not in states and known[0]}
         changes = [ServiceTransition(now, name, *new) for name, new in states.items() if self._states.get(name) != new]

@@ -56,6 +56,10 @@ class StabilityWatch:
         """Note that corosync has logged something about the ring."""
         self._signaled.set()
 
+    def note_failing(self, services: frozenset[str]) -> None:
+        """Show these started services as down from the next state on, because their checks fail."""
+        self._readings.failing = services
+
     def added_to(self, ring: Ring, now: float) -> Ring:
         """Return the cluster state with its stability, which is None until the logs have been read."""
         before = self._ring

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import Health, HealthKind
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import OverviewNode, overview_nodes
-from corotui.stack.pacemaker.services import ServiceState
+from corotui.monitor.services.check_result import failing_services
+from corotui.monitor.services.coverage import HOW_TO_ADD, describe_coverage, untested_services
+from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
 _MAX_NAMES = 3
@@ -26,7 +30,12 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
     if has_outage or health.has(*_EVIDENT):
         return ""
     if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
-        return f"Clients cannot use {format_list(list(dict.fromkeys(down)), most=3)}."
+        # For a started service, the outage is a conclusion: a closed port need not be the one that clients use.
+        is_inferred = any(service.is_working for service in ring.services if service.name in down)
+        names = format_list(list(dict.fromkeys(down)), most=_MAX_NAMES)
+        return f"Clients probably cannot use {names}." if is_inferred else f"Clients cannot use {names}."
+    if failing := sorted(failing_services(ring.checks)):
+        return f"Clients of {format_list(failing, most=_MAX_NAMES)} are probably affected."
     if health.has(*_DOUBTS):
         return _UNKNOWN
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
@@ -41,19 +50,29 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
         return "No guest can start without quorum, and HA can reset the nodes."
     if not ring.quorate:
         return "No services are configured. Other software that needs quorum is blocked."
-    return "No client should be affected, because no services are configured."
+    return "No services are configured."
+
+
+def describe_tested_clients(ring: Ring) -> str:
+    """Return what a diagnosis without a problem knows about the clients, or "" if there are no services."""
+    advice = HOW_TO_ADD if untested_services(ring) else ""
+    return f"{describe_coverage(ring)} {advice}".strip()
 
 
 def _describe_services(ring: Ring) -> str:
     wanted = [service for service in ring.services if service.state is not ServiceState.DISABLED]
     if not wanted:
-        return "Pacemaker runs no services, so no client is affected."
+        return "Pacemaker runs no services."
     if not all(service.is_working for service in wanted):
         return _UNKNOWN
     # Pacemaker reports a dead node's services as started until the membership changes.
     silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
+    return f"{_describe_running(wanted)} {describe_coverage(ring)}".strip()
+
+
+def _describe_running(wanted: Sequence[PacemakerService]) -> str:
     # Commits that wait for a lost standby are noticed only after some seconds.
     if alone := [service.name for service in wanted if service.main.needs_promotion and not service.main.nodes[1:]]:
         return f"The services are running, but there is no standby of {format_list(alone, most=_MAX_NAMES)}."

@@ -20,19 +20,23 @@ def diagnosed_ring(context: DiagnosisContext, unfinished: Sequence[UnfinishedCha
     pacemaker = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     view = pacemaker_view(context)
     ring = with_pacemaker(context.ring, pacemaker, view.cib if view else None)
-    return replace(ring, change=next(iter(unfinished), None))
+    checks = tuple(result for node in context.nodes for result in node.checks)
+    return replace(ring, checks=checks, change=next(iter(unfinished), None))
 
 
 def with_outages(health: Health, findings: Iterable[Finding]) -> Health:
     """Return the health with the services that Pacemaker has started, but that the findings keep from their clients."""
     problems = list(health.problems)
+    failing = {problem.subject for problem in problems if problem.kind is HealthKind.CHECK_FAILED}
     for finding in filter(is_active, findings):
         for subject in (*finding.about, *finding.breaks):
-            if subject.part is not Part.SERVICE:
+            if subject.part is not Part.SERVICE or subject.node in failing:
                 continue
             name = subject.node
             if finding.severity is Severity.ERROR:
-                problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"clients cannot use {name}"))
+                problems.append(
+                    HealthProblem(HealthKind.SERVICE_DOWN, name, text=f"clients probably cannot use {name}")
+                )
             else:
                 problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"clients may be unable to use {name}"))
     return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))

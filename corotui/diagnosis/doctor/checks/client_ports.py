@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -16,6 +16,7 @@ from corotui.diagnosis.doctor.collect.listeners import TcpListener
 from corotui.monitor.model import ClientAttempt
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.services.checks import check_findings
 from corotui.monitor.services.probes import probe_findings
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS, Opening
@@ -26,7 +27,11 @@ from corotui.stack.pacemaker.resource_config import DependencyKind
 
 
 def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
-    """`service-probe-failed`, as an error if it counts. `status` only warns, because it cannot look for the cause."""
+    """Yield the findings of the checks, and `service-probe-failed`, as an error if it counts.
+
+    For a probe, `status` only warns, because it cannot look for the cause.
+    """
+    yield from check_findings(result for node in context.nodes for result in node.checks)
     attempts = _attempts(context)
     for finding in probe_findings(attempts):
         yield replace(finding, severity=Severity.ERROR) if attempts[finding.place].is_outage else finding
@@ -40,7 +45,7 @@ def _as_outage(context: DiagnosisContext, finding: Finding, service: str) -> Fin
     """Return a finding that keeps clients from a service, or a risk if the service's probe shows that it does not."""
     attempt = _attempts(context).get(service)
     if attempt is not None and not attempt.error:
-        why = f"The probe of {service} succeeds, so this affects only the clients that connect in another way."
+        why = f"The probe of {service} succeeds, so this probably affects only clients that connect in another way."
         return replace(finding, severity=Severity.WARNING, why=why, is_dormant=True)
     return replace(finding, breaks=(Subject(Part.SERVICE, service),))
 
@@ -94,7 +99,8 @@ def unused_addresses(context: DiagnosisContext) -> Iterator[Finding]:
             continue
         for name, own in sockets.items():
             if _belongs_to_address(view, view.members(name)[0], address):
-                finding = _unused_address(name, address, *own[0])
+                beside = [(node, item) for node, item in own if node in address.serving]  # a clone has several nodes
+                finding = _unused_address(name, address, *(beside or own)[0])
                 yield _as_outage(context, finding, view.state.service_of(address).name)
                 break
 
@@ -110,12 +116,15 @@ def _belongs_to_address(view: PacemakerView, resource: Resource, address: Resour
 def _unused_address(name: str, address: Resource, node: str, listener: TcpListener) -> Finding:
     if node in address.serving:
         what = f"{name} listens only on the loopback interface (TCP port {listener.port}), not on {address.name}."
+        # The doctor does not see UDP sockets, nor those that systemd or the kernel holds for the resource.
+        basis = inferred(f"Run `ss -lntup` on {node}. It is confirmed if the service has no other socket.")
         remedy = Remedy(f"let {name} listen on that address", manual="Change the program's configuration on all nodes.")
     else:
         what = f"{name} runs on {node}, but {address.name} runs on {format_list(address.serving, most=4)}."
+        basis = REPORTED
         remedy = Remedy("keep them together", manual="Add a colocation constraint, or put both in one group.")
-    why = f"Clients cannot reach {name} directly at that address."
-    return Finding(Severity.WARNING, "service-not-listening", what, why=why, remedies=(remedy,), basis=unaudited(False))
+    why = f"Clients cannot reach {name} at that address, unless a proxy or a NAT rule forwards them."
+    return Finding(Severity.WARNING, "service-not-listening", what, why=why, remedies=(remedy,), basis=basis)
 
 
 def _ports(view: PacemakerView, resource: Resource, hosts: Sequence[NodeEvidence]) -> list[int]:
@@ -179,6 +188,6 @@ def _finding(
         why=why,
         evidence=tuple(rules),
         remedies=(Remedy(f"open TCP port {port} on {names}", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
     return _as_outage(context, finding, service) if serving else replace(finding, is_dormant=True)

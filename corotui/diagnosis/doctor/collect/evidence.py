@@ -21,6 +21,7 @@ from corotui.monitor.node_report import KnetCounters, NodeReport
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.monitor.quorum_device.qnetd import QnetdReport
+from corotui.monitor.services.check_result import ServiceCheckResult
 from corotui.monitor.stability.ring_log import NodeLog
 from corotui.stack.facts.daemons import DaemonProcess, Service
 from corotui.stack.facts.model import IpAddress, NodeFacts
@@ -132,6 +133,8 @@ class NodeEvidence:
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
     clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
     """The probes of the started services, by service, on the node that has `pacemaker`."""
+    checks: tuple[ServiceCheckResult, ...] = ()
+    """The results of the services' checks, on one of the nodes."""
     pacemaker_host: PacemakerHost | None = None
     """Pacemaker's service and logs on this node. None if there was no problem to explain."""
     stored: tuple[StoredData, ...] = ()
