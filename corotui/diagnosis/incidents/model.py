@@ -560,10 +560,15 @@ class Incident:
         return self.kind in _PLANNED_KINDS
 
     @property
-    def is_completed_test(self) -> bool:
-        """True if a failover test caused the incident, only its target was reset, and the cluster has recovered."""
+    def is_completed_request(self) -> bool:
+        """True for a failover test or a requested fencing that reset only its target, if the cluster has recovered."""
         trigger = self.trigger
-        if trigger.kind is not TriggerKind.FAILOVER_TEST:
+        if trigger.kind not in (TriggerKind.FAILOVER_TEST, TriggerKind.FENCE_REQUEST):
+            return False
+        # A node that has to be declared dead was not working.
+        if trigger.kind is TriggerKind.FENCE_REQUEST and (
+            trigger.action == "confirm" or trigger.confidence is not Confidence.CERTAIN
+        ):
             return False
         if any(downtime.ending is DowntimeEnding.ONGOING for downtime in self.downtimes):
             return False

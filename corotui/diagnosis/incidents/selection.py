@@ -61,7 +61,7 @@ def _severity(incident: Incident) -> int:
     is_deletion = {downtime.ending for downtime in incident.downtimes} == {DowntimeEnding.REMOVED}
     if (
         incident.is_orderly
-        or incident.is_completed_test
+        or incident.is_completed_request
         or (is_deletion and incident.kind is IncidentKind.SERVICE_INTERRUPTED)
     ):
         return 1

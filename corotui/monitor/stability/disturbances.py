@@ -12,6 +12,7 @@ from operator import attrgetter
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import quorum_losses, reformings
 from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval, series_in
+from corotui.monitor.stability.requested_fencing import is_requested_fencing
 from corotui.monitor.stability.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -169,7 +170,7 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
             if seconds is None and _leaves_again(lines, departures, group[0], node):
                 seconds = 0.0  # the line about its return is missing
             absent_until[node] = inf if seconds is None else at + seconds
-            is_planned = is_orderly or _was_stopped(lines, node, at) or _is_tested(lines, at, (node,))
+            is_planned = is_orderly or _was_stopped(lines, node, at) or _is_provoked(lines, at, (node,))
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
 
 
@@ -286,7 +287,7 @@ def _is_planned(lines: RingLines, item: Disturbance) -> bool:
     tests = lines.find(LogKind.FAILOVER_TEST, since - _TEST_LINK, item.at)
     if item.kind is not DisturbanceKind.TOKEN_LOST and any(test.action == "link" for test in tests):
         return True
-    return _is_tested(lines, item.at, item.nodes)
+    return _is_provoked(lines, item.at, item.nodes)
 
 
 def _is_planned_quorum_loss(lines: RingLines, loss: Disturbance, causes: Sequence[Disturbance]) -> bool:
@@ -295,6 +296,10 @@ def _is_planned_quorum_loss(lines: RingLines, loss: Disturbance, causes: Sequenc
     if near:
         return all(item.is_planned for item in near)
     return _is_planned(lines, replace(loss, nodes=()))
+
+
+def _is_provoked(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
+    return _is_tested(lines, at, nodes) or is_requested_fencing(lines, at, nodes)
 
 
 def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 from math import inf
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from corotui.classes import dataclass
 from corotui.monitor.stability.model import USUAL_TIMEOUT, TokenTimers
@@ -18,6 +18,8 @@ from corotui.stack.logs.model import LogEvent
 if TYPE_CHECKING:
     from corotui.monitor.model import LinkEnds
 
+FENCING_KINDS: Final = (LogKind.FENCE_REQUESTED, LogKind.FENCE_RESULT)
+"""These lines of Pacemaker can explain a loss, but do not show that corosync was running."""
 _NEAR = 90.0  # seconds around a loss for which its timeout is assumed
 _AT = attrgetter("at")
 
@@ -44,12 +46,14 @@ class RingLines:
         for event in sorted(events, key=_AT):
             if event.kind in (LogKind.LINK_DOWN, LogKind.LINK_UP):
                 self._paths[event.node, self.path(event)].append(event)
-            for key in ((event.kind, ""), (event.kind, event.node), (None, event.node)):
-                self._events[key].append(event)
+            self._events[event.kind, ""].append(event)
+            self._events[event.kind, event.node].append(event)
+            if event.kind not in FENCING_KINDS:
+                self._events[None, event.node].append(event)
         self._times = {key: list(map(_AT, events)) for key, events in self._events.items()}
 
     def find(self, kind: LogKind | None, since: float = -inf, until: float = inf, node: str = "") -> Sequence[LogEvent]:
-        """Return the events of a kind, oldest first. With a node, the kind None selects all of its events."""
+        """Return the events of a kind, oldest first. With a node, the kind None selects its events about the ring."""
         times = self._times.get((kind, node))
         return self._events[kind, node][bisect_left(times, since) : bisect_right(times, until)] if times else []
 

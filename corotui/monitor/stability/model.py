@@ -68,7 +68,7 @@ class Disturbance:
     cause: DisturbanceCause | None = None
     """The cause of a lost or late token, or of a link failure."""
     is_planned: bool = False
-    """Whether a failover test, a reload or an orderly stop explains it."""
+    """Whether a failover test, a requested fencing, a reload or an orderly stop explains it."""
     timeout: float | None = None
     """For a lost or late token, the token timeout at that time. Null if it is unknown."""
 

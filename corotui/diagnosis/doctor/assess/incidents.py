@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
@@ -41,6 +41,7 @@ LOGS_MISSING: Final = "logs-missing"
 RECENT: Final = 24 * 3600
 """The age in seconds up to which the doctor mentions an incident."""
 _MAX_LISTED = 5
+_COMPARE_TIMES = "Compare that time with the logs of the hypervisor or BMC, and of the switches."
 _SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
 _COMING_AND_GOING = (
     *(Part.LINK_STABILITY, Part.DELIVERY, Part.QUEUE, Part.LATENCY, Part.PACKET_SIZE),
@@ -82,13 +83,13 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
         why=cause_text(incident),
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
-        basis=unaudited(is_certain),
+        basis=REPORTED if is_certain else inferred(_COMPARE_TIMES),
     )
 
 
 def _is_failure(incident: Incident) -> bool:
     """An administrator who moves or disables a resource without sudo leaves only the scheduler's decision."""
-    if incident.is_completed_test:
+    if incident.is_completed_request:
         return False
     if incident.trigger.kind is TriggerKind.VOTES_CHANGED and not incident.fencings:
         return any(downtime.resource for downtime in incident.downtimes)  # a second node costs the first its quorum
@@ -102,7 +103,7 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     """Return the findings, explained by the incidents, with those with which a current problem began, and one more."""
     fenced = _repeatedly_fenced_for_resources(incidents, now)
     findings = [item for item in findings if item.code not in (RECENTLY_LOST, RESTARTS) or item.node not in fenced]
-    findings = list(_without_tested_losses(findings, incidents, now))
+    findings = list(_without_requested_losses(findings, incidents, now))
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
     onsets = [incident for incident in recent if _is_onset(incident, incidents, findings)]
@@ -142,7 +143,8 @@ def _can_have_begun(finding: Finding, incident: Incident) -> bool:
 def _onset_finding(incident: Incident) -> Finding:
     # The problem that explains the incident outranks the cause that the logs suggest.
     what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
-    return replace(incident_finding(incident), what=what, why="", about=failed_subjects(incident))
+    finding = incident_finding(incident)
+    return replace(finding, what=what, why="", about=failed_subjects(incident), basis=finding.basis.without_test())
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:
@@ -157,16 +159,18 @@ def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) 
     return {node for node, count in targets.items() if count > 1}
 
 
-def _without_tested_losses(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
-    """Yield the findings. A node's recent losses become a note about the test if completed tests caused all of them."""
+def _without_requested_losses(
+    findings: Sequence[Finding], incidents: Sequence[Incident], now: float
+) -> Iterator[Finding]:
+    """Yield the findings. A node's recent losses become a note about the request if all of them were requested."""
     for finding in findings:
         losses = [item for item in incidents if finding.node in item.nodes and item.end >= now - LOSS_PERIOD]
         failures = [item for item in losses if _is_failure(item)]
-        tests = [item for item in losses if item.is_completed_test and item.fencings]
-        if finding.code != RECENTLY_LOST or not tests:
+        requests = [item for item in losses if item.is_completed_request and item.fencings]
+        if finding.code != RECENTLY_LOST or not requests:
             yield finding
         elif not failures:
-            yield incident_finding(tests[-1])
+            yield incident_finding(requests[-1])
         else:
             yield finding if len(failures) >= MANY_FAILURES else replace(finding, severity=Severity.INFO)
 
@@ -219,7 +223,7 @@ def _explained(finding: Finding, incidents: Sequence[Incident]) -> Finding:
 
 
 def _last_loss(finding: Finding, incidents: Sequence[Incident]) -> Incident | None:
-    losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_test]
+    losses = [incident for incident in incidents if _has_lost_token(incident) and not incident.is_completed_request]
     # A survivor that lost its quorum is among the nodes of an incident too.
     own = [incident for incident in losses if not incident.trigger.node or incident.trigger.node == finding.node]
     if finding.at is not None:
@@ -269,4 +273,4 @@ def missing_logs(report: IncidentReport, at: float | None = None) -> list[Findin
 
 def unread_logs(what: str) -> Finding:
     """Return the finding for logs that could not be read."""
-    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.", basis=UNAUDITED)
+    return Finding(Severity.WARNING, LOGS_MISSING, what, why="An incident may have been missed.", basis=SEEN)
