@@ -21,6 +21,7 @@ _SIMPLE_KINDS = {
 _UNIT_VERBS = {LogKind.UNIT_STARTING: "started", LogKind.UNIT_STARTED: "started", LogKind.UNIT_STOPPING: "stopped"}
 _ON_DEMAND = regex(r"systemd-(?:time|host|locale|tmpfiles)|Time & Date|Hostname Service")
 """The services that any query can start, including corotui's."""
+_DAEMON_STARTS = {LogKind.COROSYNC_STARTED: "corosync", LogKind.PACEMAKER_STARTED: "pacemaker"}
 _ONE_DIFF = 0.1  # seconds between two lines of one update of the CIB
 _SAME_CHANGE = 3.0  # seconds within which all nodes log a change, and a command takes effect
 _INSTALLATION = 30.0  # seconds in which a package changes files
@@ -49,6 +50,7 @@ def find_changes(index: EventIndex) -> list[LoggedChange]:
 def _with_next_starts(index: EventIndex, changes: Sequence[LoggedChange]) -> list[LoggedChange]:
     """Give each change the starts that succeeded after it. Changes without a start between them share one mapping."""
     starts = [event for event in index.find((LogKind.OPERATION_RESULT,)) if event.ok and event.action == "start"]
+    starts = sorted((*starts, *_daemon_starts(index)), key=TIME)
     next_starts: dict[tuple[str, str], float] = {}
     completed = []
     for change in reversed(changes):
@@ -59,6 +61,23 @@ def _with_next_starts(index: EventIndex, changes: Sequence[LoggedChange]) -> lis
             next_starts[start.resource, start.target] = start.at
         completed.append(replace(change, next_starts=next_starts))
     return completed[::-1]
+
+
+def _daemon_starts(index: EventIndex) -> Iterator[LogEvent]:
+    """Yield the successful starts of the daemons, with the fields that the start of a resource has.
+
+    A daemon logs its start before it reads its files, so only a sign of its work shows the success.
+    """
+    pending: dict[tuple[str, str], LogEvent] = {}
+    for event in index.events:
+        if event.kind in _DAEMON_STARTS:
+            pending[_DAEMON_STARTS[event.kind], event.node] = event
+        elif event.kind is LogKind.MEMBERSHIP or event.line.program in CONTROLLERS:
+            daemon = "corosync" if event.kind is LogKind.MEMBERSHIP else "pacemaker"
+            start = pending.pop((daemon, event.node), None)
+            # `corosync -t` logs a start too, beside the running daemon.
+            if start is not None and (daemon == "pacemaker" or start.line.pid == event.line.pid):
+                yield replace(start, resource=daemon, target=start.node)
 
 
 def corotui_change(index: EventIndex, node: str, at: float) -> LogEvent | None:

@@ -18,6 +18,8 @@ from corotui.stack.logs.model import LogEvent
 _SHUTDOWN = regex(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
 _SERVICE = regex(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")
 _UNIT_STOP = regex(r"\b(?:systemctl|service|pg_ctl\w*) .*\b(?:stop|restart)\b")
+_MERE_STOP = regex(r"\bstop\b")
+_START = regex(r"\b(?:re)?start\b")
 _CLUSTER_SHELL = regex(r"\b(?:pcs|crm) .*\bcluster (?:stop|restart)")
 _PACKAGES = regex(r"\b(?:apt|apt-get|dnf|yum|zypper) ")
 _UPGRADE = regex(r"(?:dist-|full-)?upgrade|dup|patch|distro-sync")
@@ -47,6 +49,11 @@ def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: flo
 def is_unit_stop(command: str) -> bool:
     """True for a command that stops or restarts a service behind Pacemaker's back."""
     return _UNIT_STOP.search(command) is not None
+
+
+def is_mere_stop(command: str) -> bool:
+    """True for a command that stops something, and does not start it again."""
+    return _MERE_STOP.search(command) is not None and _START.search(command) is None
 
 
 def fence_command(index: EventIndex, at: float) -> LogEvent | None:
@@ -102,6 +109,7 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     shutdowns = [event for event in stops if event.kind is LogKind.SHUTDOWN]
     is_fenced = any(event.target == node for event in episode.of(Signal.FENCE))
     boots = [reboot for reboot in episode.reboots if reboot.node == node]
+    command = _stop_command(index, first, shutdowns)
     has_rebooted = any(reboot.orderly or (reboot.orderly is None and not is_fenced) for reboot in boots)
     if shutdowns or has_rebooted:
         subject = ""
@@ -110,9 +118,7 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     else:
         has_corosync = any(event.kind is LogKind.COROSYNC_STOPPING or "corosync" in event.unit for event in stops)
         subject = "corosync" if has_corosync else "pacemaker"
-        last = stops[-1].at if stops else first.at
-        action = "restart" if index.find((_STARTED[subject],), first.at, last + _LONGEST_RESTART, node) else "stop"
-    command = _stop_command(index, first, shutdowns)
+        action = "restart" if _is_restart(index, episode, first, subject, command) else "stop"
     if command is None:
         return _by_package(index, first, subject, action) or _without_command(index, stops or [first], subject, action)
     return Trigger(
@@ -126,6 +132,18 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
         user=command.user,
         evidence=(command, first),
     )
+
+
+def _is_restart(index: EventIndex, episode: Episode, first: LogEvent, daemon: str, command: LogEvent | None) -> bool:
+    """True if the daemon has started again on all stopped nodes, and not only after corotui's change had ended."""
+    last_stops = {event.node: event.at for event in (first, *episode.of(Signal.STOP))}
+    for node, stopped_at in last_stops.items():
+        if not index.find((_STARTED[daemon],), first.at, stopped_at + _LONGEST_RESTART, node):
+            return False
+    if command is None or command.kind is not LogKind.COROTUI_CHANGE:
+        return True
+    start = index.find((_STARTED[daemon],), first.at, node=first.node)[0]
+    return corotui_change(index, first.node, start.at) == command
 
 
 def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -> Trigger | None:

@@ -68,6 +68,8 @@ class ObservedSymptom:
     """True if a link or an address was lost, which any tool for the firewall or the interfaces can cause."""
     is_running: bool = False
     """True if something that was running has ended, which the stop of a unit can explain."""
+    is_refuted_by_start: bool = False
+    """True if a successful start after a change clears that change, although the symptom is not a failed action."""
 
 
 def changes_before(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> tuple[LoggedChange, ...]:
@@ -118,11 +120,11 @@ def _causes(changes: Sequence[LoggedChange], symptom: ObservedSymptom) -> list[L
 
 
 def _has_started_since(change: LoggedChange, symptom: ObservedSymptom) -> bool:
-    """True if the failed resource started successfully between a change and its failure."""
+    """True if the resource or daemon started successfully between a change and its failure."""
     has_failed = symptom.is_running or (symptom.depends_on_files and bool(symptom.errors))
-    if not has_failed:
+    if not has_failed and not symptom.is_refuted_by_start:
         return False  # a resource can start, and still be on the wrong node because of the change
-    nodes = symptom.nodes
+    nodes = symptom.nodes or {node for _, node in change.next_starts}
     if change.kind in _LOCAL_KINDS and change.node in nodes and not _is_for_cluster(change):
         nodes = (change.node,)
     # The time of a symptom is rounded up, so a start in its last second may be the recovery.

@@ -10,6 +10,7 @@ from corotui.cluster.phrasing import excerpt, format_clock, format_count, format
 from corotui.cluster.short_names import table_labels
 from corotui.diagnosis.incidents.advice_text import prevention_text, unknown_text
 from corotui.diagnosis.incidents.change_text import causes_text, dated_change_text, error_text
+from corotui.diagnosis.incidents.commands import is_mere_stop
 from corotui.diagnosis.incidents.decision_text import (
     blocked_decisions,
     decision_text,
@@ -85,7 +86,7 @@ _TRIGGERS = {
         "{node} lost quorum although no node left. The quorum device withdrew its vote, or the expected votes rose"
     ),
     TriggerKind.PAUSE: "Corosync on {node} {probably}did not run for {duration}",
-    TriggerKind.OUT_OF_MEMORY: "{node} ran out of memory, and the kernel killed {subject}",
+    TriggerKind.OUT_OF_MEMORY: "The kernel of {node} killed {subject} for lack of memory",
     TriggerKind.KERNEL_LOCKUP: "A CPU lockup {probably}stalled {node}",
     TriggerKind.KERNEL_PANIC: "The kernel of {node} panicked",
     TriggerKind.DAEMON_DIED: "{subject} {probably}ended unexpectedly on {node}",
@@ -414,7 +415,8 @@ def _deliberate_action(trigger: Trigger) -> str:
             return f"{trigger.user} declared {trigger.node} dead with corotui"
         if trigger.action == "confirm":
             return f"An administrator confirmed that {trigger.node} was down"
-        return f"{trigger.subject or 'An administrator or a script'} requested the fencing of {trigger.node}"
+        requester = trigger.subject or "An administrator or a script"
+        return f"{requester} {_probably(trigger)}requested the fencing of {trigger.node}"
     done = {"reboot": "rebooted", "poweroff": "shut down", "restart": "restarted", "stop": "stopped"}[trigger.action]
     probably = _probably(trigger)
     subject = _DAEMON_NAMES.get(trigger.subject, trigger.subject)
@@ -423,6 +425,8 @@ def _deliberate_action(trigger: Trigger) -> str:
         return f"{what} was {done} after its power key was pressed"
     if _is_by_corotui(trigger):
         return f"corotui {done} {what} in a change that {trigger.user} had started"
+    if trigger.user and trigger.action == "restart" and is_mere_stop(trigger.detail):
+        return f"An administrator {probably}stopped {what}, and it was later started again"
     if trigger.user:
         return f"An administrator {probably}{done} {what}"
     return f"{what} was {done} in an orderly way"

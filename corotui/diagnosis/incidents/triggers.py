@@ -49,13 +49,15 @@ def _deliberate_fencing(loss: Loss) -> Trigger | None:
     is_requested = fencing.requested_by not in ("", "dlm_controld") or _REQUEST_REASON.search(fencing.reason)
     if not (is_by_hand or is_requested or first.kind is LogKind.SBD_MESSAGE_SENT):
         return None
+    # The fence agent sends the same message as `sbd message`, and Pacemaker's log may be missing.
+    confidence = Confidence.CERTAIN if is_by_hand or is_requested else Confidence.LIKELY
     if command is None and fencing.method is FenceMethod.MANUAL:
         command = corotui_change(loss.index, first.node, first.at)
     return Trigger(
         TriggerKind.FENCE_REQUEST,
         fencing.target,
         command.at if command else first.at,
-        Confidence.CERTAIN,
+        confidence,
         subject=fencing.requested_by,
         action="confirm" if fencing.method is FenceMethod.MANUAL else fencing.action,
         detail=command.detail if command else "",
@@ -196,7 +198,8 @@ def _stop_or_crash(loss: Loss, node: str) -> Trigger | None:
         TriggerKind.DAEMON_DIED,
         node,
         events[0].at,
-        Confidence.CERTAIN,
+        # A client also loses its connection to a corosync that keeps running.
+        Confidence.LIKELY if event.kind is LogKind.COROSYNC_CONNECTION_LOST else Confidence.CERTAIN,
         subject=event.unit.removesuffix(".service") or "corosync",
         action="killed" if event.kind is LogKind.COROSYNC_KILLED else "",
         detail=event.detail,

@@ -23,7 +23,7 @@ from corotui.diagnosis.doctor.collect.failed_objects import STOPPED_DAEMONS, Fin
 from corotui.diagnosis.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
-from corotui.monitor.pacemaker_checks.codes import READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.services.probes import PROBE_FAILED
 from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.references import references
@@ -82,9 +82,9 @@ def _with_suppliers(finding: Finding, subject: FindingSubject) -> Finding:
     if not subject.suppliers:
         return finding
     supplier = subject.suppliers[0]
-    thing = "address" if traits_of(supplier.agent).is_address else "directory"
+    thing = "an address" if traits_of(supplier.agent).is_address else "a directory"
     state = f"runs on {format_list(supplier.nodes, most=3)}" if supplier.nodes else "is stopped"
-    finding = replace(finding, what=f"{finding.what} That {thing} belongs to {supplier.name}, which {state}.")
+    finding = replace(finding, what=f"{finding.what} The error names {thing} of {supplier.name}, which {state}.")
     name = subject.names[0]
     manual = f"Add a colocation of {name} with {supplier.name}, and an order that starts {supplier.name} first."
     if not supplier.nodes:
@@ -190,7 +190,9 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
     elif subject.runs_elsewhere:
         symptom = replace(symptom, configuration_period=_REACTION)
     if subject.at is None:
-        return replace(symptom, period=_UNKNOWN_ONSET)
+        # A start in the wrong place is the effect of a change, not a sign that it was harmless.
+        is_placement = finding.code in (*SECOND_INSTANCES, MISPLACED)
+        return replace(symptom, period=_UNKNOWN_ONSET, is_refuted_by_start=not is_placement)
     symptom = replace(symptom, at=subject.at + 1)
     if subject.was_running:
         is_address = traits_of(subject.config.agent).is_address
@@ -209,6 +211,6 @@ def _logged_paths(finding: Finding) -> list[str]:
 def _reasons(finding: Finding, causes: Sequence[LoggedChange], now: float) -> Iterator[str]:
     for group in simultaneous(causes):
         when = f"{format_clock(group[0].at)} ({format_age(max(0.0, now - group[0].at))} ago)"
-        yield f"Related change at {when}: {group_text(group)}."
+        yield f"At {when}, {group_text(group)}."
     if finding.why:
         yield finding.why
