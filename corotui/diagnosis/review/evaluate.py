@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Finding, Remedy, Severity, by_severity
 from corotui.cluster.phrasing import format_list
@@ -101,7 +101,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             why=consequence
             or f"If {node} fails, Pacemaker recovers nothing until an operator confirms that it is off.",
             remedies=(_manual("make the node fenceable", _FENCE_ADVICE.format(quote(evidence.pacemaker_name(node)))),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     elif failure.component is Component.LINK and (failure.lost or not failure.keeps_quorum):
         yield Finding(
@@ -110,7 +110,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             f"The cluster splits if link {failure.subject} fails, because no other link connects all nodes.",
             why=consequence,
             remedies=(_link_remedy(evidence, failure),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     elif not failure.keeps_quorum:
         yield Finding(
@@ -120,7 +120,7 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             node,
             why=consequence,
             remedies=(_quorum_remedy(evidence),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     elif consequence and not is_all_unmanaged(evidence):  # maintenance mode has its own finding
         advice = "Check the constraints, fail counts and standby nodes with `crm_mon -1 -rfL`."
@@ -130,11 +130,11 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
             consequence,
             node,
             remedies=(_manual("allow recovery", advice),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
     if evidence.resources and any(item.fate is Fate.UNKNOWN and item.caveat is None for item in outcome.services):
         what = f"Pacemaker's reaction to a failure of {_subject(failure)} is unknown, because `crm_simulate` failed."
-        yield Finding(Severity.ERROR, "review-incomplete", what, node, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, "review-incomplete", what, node, basis=SEEN)
 
 
 def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
@@ -142,7 +142,7 @@ def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
     if names := list(dict.fromkeys(item.service for item in services if item.fate is Fate.UNKNOWN and item.caveat)):
         what = f"corotui cannot predict a takeover of {format_list(names, most=4)}."
         why = "In a scale-out system, the agent decides between a local recovery and a takeover by the other site."
-        yield Finding(Severity.WARNING, "review-incomplete", what, why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "review-incomplete", what, why=why, basis=SEEN)
 
 
 _FENCE_ADVICE = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.subject import Part, subjects_on
@@ -52,7 +52,7 @@ _PAF_PRIMARY_SCORE = 1001
 _CONSEQUENCES = {
     DataDamage.CRASHED: "PostgreSQL must recover the data before Pacemaker looks at it.",
     DataDamage.DIVERGED: "It cannot follow the primary, and may have writes that exist nowhere else.",
-    DataDamage.MISSING: "A repair has not finished, or its file system is not mounted.",
+    DataDamage.MISSING: "Usually, a repair has not finished, a file system is not mounted, or the path is wrong.",
     DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
     DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
     DataDamage.OUTDATED: "It must stay held. Its promotion would lose the writes that only the other node has.",
@@ -147,7 +147,7 @@ def _failed_stops(context: DiagnosisContext, view: PacemakerView) -> Iterator[Fi
                 f"Pacemaker still counts the failed stop of {resource.name} on {node}, which is now shut down cleanly.",
                 node=node,
                 remedies=(cleanup_remedy(view.state, replace(resource, blocked=False), may_fail_again=False),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -171,7 +171,7 @@ def _unread_data(context: DiagnosisContext) -> Iterator[Finding]:
                 node=node.name,
                 why="If the database has crashed, Pacemaker would fence the node.",
                 remedies=(_reading_remedy(data, node.name),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -195,9 +195,9 @@ def _full_disks(context: DiagnosisContext) -> Iterator[Finding]:
                 DISK_FULL,
                 f"The file system of {data.full_path} on {node} is full.",
                 node=node,
-                why=f"{data.database.resource} can neither write nor recover from a crash there.",
+                why=f"{data.database.resource} needs free space there to write, and to recover from a crash.",
                 remedies=(Remedy(f"free space on {node}", node, manual=f"{manual} `{usage}` shows its own size."),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -229,7 +229,7 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
         why=why,
         evidence=(Evidence(timeline, node.name, "pg_controldata"),) if data.lineage.timeline else (),
         remedies=remedies,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -393,7 +393,7 @@ def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Itera
             node=node,
             why="A failover can lose acknowledged writes. Restore the setting once a standby is in sync.",
             remedies=(remedy,) if has_standby and data.state is DataState.RUNNING else (),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -419,11 +419,11 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
             yield Finding(
                 Severity.WARNING,
                 RETURN_UNSAFE,
-                f"{node} was lost as the primary of {database.resource}, and cannot return as it is.",
+                f"{node} is offline, and still has the promotion score of the primary of {database.resource}.",
                 node=node,
-                why="If Pacemaker starts there at boot, it will find the crashed instance and fence the node again.",
+                why="If the instance has crashed and Pacemaker starts there at boot, the node will be fenced again.",
                 remedies=tuple(hold_fix(context, view, item, node) for item in view.members(database.resource)),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -492,5 +492,5 @@ def leftover_moves(context: DiagnosisContext) -> Iterator[Finding]:
                 f"The constraint {location.name} is left over from a move.",
                 why="It decides where the resource runs for up to an hour after that move began.",
                 remedies=(removal_remedy(f"remove {location.name}", view.state, location),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )

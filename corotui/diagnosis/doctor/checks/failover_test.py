@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_clock, format_list
@@ -52,7 +52,7 @@ def active_fault(context: DiagnosisContext, kind: InjectedFaultKind) -> Iterator
         evidence=tuple(_evidence(node.name, fault) for node, fault in faults),
         remedies=(_WAIT,),
         breaks=broken,
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -82,5 +82,5 @@ def expired_table(_: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
             f"A failover test has left an nftables table on {node.name}, which no longer drops any traffic.",
             evidence=(_evidence(node.name, fault),),
             remedies=(delete,),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
@@ -43,14 +43,14 @@ def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now:
         yield Finding(
             Severity.ERROR,
             FENCING_LOOP,
-            f"{node.name} is in a fencing loop. It was fenced {len(series)} times since {format_clock(series[0].at)}, "
+            f"{node.name} was fenced {len(series)} times since {format_clock(series[0].at)}, "
             f"most recently because {resource.name} failed there.",
             node=node.name,
-            why="Pacemaker starts on the node, cannot stop the failed resource, and fences the node again.",
+            why="This is a fencing loop if the resource fails again each time that Pacemaker starts on the node.",
             evidence=tuple(Evidence(f"{format_clock(item.at)}: {item.reason}", source="logs") for item in series[-3:]),
             remedies=(hold_fix(context, view, resource, node.name),),
             breaks=(Subject(Part.RETURN, node.name),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -32,7 +32,7 @@ def blocked_shutdowns(view: PacemakerView) -> Iterator[Finding]:
             why=why,
             evidence=tuple(Evidence(f"the shutdown waits for {name}", node, "crm_verify") for name in names[:4]),
             remedies=(Remedy(f"unblock the stop of {names[0]}", manual=_advice(view, node, names)),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 

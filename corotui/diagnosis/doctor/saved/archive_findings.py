@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import SEEN, second_hand
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse
@@ -17,6 +17,7 @@ from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.collect.context import choose_reference, differences
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
+from corotui.diagnosis.doctor.saved.error_findings import STILL_APPLIES
 from corotui.monitor.expected import ExpectedRing, names_from_conf
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.membership import merge_views
@@ -93,7 +94,7 @@ def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
                 f"corosync.conf on {name} differs from the file on {format_list(holders, most=3)}.",
                 node=name,
                 evidence=tuple(Evidence(change.phrase, name, "corosync.conf") for change in changes[:4]),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -110,5 +111,5 @@ def logged_finding(node: str, logged: LoggedMessage) -> Finding:
         node=node,
         why=" ".join(filter(None, (causes, next_steps))),
         evidence=(Evidence(logged.line, node, f"log{times}"),),
-        basis=unaudited(False),
+        basis=second_hand(STILL_APPLIES),
     )

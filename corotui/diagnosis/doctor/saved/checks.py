@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
@@ -84,7 +84,7 @@ def _unread_cib(error: CorotuiError) -> Finding:
     remedies = (Remedy("check Pacemaker too", manual=error.next_step),) if error.next_step else ()
     what = "The CIB could not be evaluated, so the configuration of the resources was not checked."
     return Finding(
-        Severity.WARNING, "pacemaker-unknown", what, why=error.what, remedies=remedies, is_dormant=True, basis=UNAUDITED
+        Severity.WARNING, "pacemaker-unknown", what, why=error.what, remedies=remedies, is_dormant=True, basis=SEEN
     )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
@@ -62,7 +62,8 @@ def cib_findings(cib: SavedCib, reported: Collection[str] = ()) -> tuple[Finding
     if others := cluster.file.other_partition:
         what = f"Another CIB in the input also has quorum, with only {format_list(others, most=4)} online."
         why = "If both are from the same time, the cluster is split, and both sides run services."
-        findings.insert(0, Finding(Severity.ERROR, SPLIT_BRAIN, what, why=why, basis=unaudited(False)))
+        test = "Run `crm_mon -1` on both sides at the same time. The cluster is split if they name different DCs."
+        findings.insert(0, Finding(Severity.ERROR, SPLIT_BRAIN, what, why=why, basis=inferred(test)))
     harmless = [node.name for node in state.members if node.name in surplus and not node.unclean]
     findings += [remembered_node(name, state.asked) for name in harmless if name not in reported]
     return tuple(sorted(map(_with_resource, findings), key=lambda finding: finding.severity.rank))
@@ -84,9 +85,9 @@ def _membership(state: Pacemaker, surplus: Collection[str]) -> Iterator[Finding]
         effect = f", so {format_list(down, most=4)} cannot start" if down and not is_ignored else ""
         what = f"The partition that wrote this CIB has no quorum{effect}."
         yield Finding(
-            Severity.WARNING if is_ignored else Severity.ERROR, "majority-lost", what, why=why, basis=UNAUDITED
+            Severity.WARNING if is_ignored else Severity.ERROR, "majority-lost", what, why=why, basis=REPORTED
         )
     offline = [node.name for node in state.members if not (node.online or node.unclean or node.name in surplus)]
     if offline:
         what = f"{format_list(offline, most=4)} {'is' if len(offline) == 1 else 'are'} offline in Pacemaker."
-        yield Finding(Severity.WARNING, "node-offline", what, why=why, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "node-offline", what, why=why, basis=REPORTED)

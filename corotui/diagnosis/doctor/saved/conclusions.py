@@ -10,10 +10,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import inferred
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Part, Role, Subject
-from corotui.diagnosis.doctor.saved.error_findings import entry_remedies
+from corotui.diagnosis.doctor.saved.error_findings import STILL_APPLIES, entry_remedies
 from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSelection
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_entry
@@ -37,6 +37,7 @@ _PART_OF_STOP = (
 )
 """The messages that a clean stop of nodes causes too."""
 _NODE_LOST = "member-lost"
+_READ_LAST_ERROR = "Run `journalctl -u corosync` on the node. The last error before the exit gives the reason."
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +135,11 @@ def _exit_codes(summary: LogSummary) -> list[Finding]:
             if entry.key.startswith("exit ") and logged.explanation.message.key == "process-exited":
                 what = f"corosync ended with the exit code {entry.key.split()[1]}. {entry.means}"
                 finding = Finding(
-                    Severity.WARNING, "unit-down", what, remedies=entry_remedies(entry), basis=unaudited(False)
+                    Severity.WARNING,
+                    "unit-down",
+                    what,
+                    remedies=entry_remedies(entry),
+                    basis=inferred(_READ_LAST_ERROR),
                 )
                 findings.append(about_entry(finding, entry, split_message(logged.line).host))
     return findings
@@ -148,7 +153,10 @@ def _from_sequences(summary: LogSummary, incidents: IncidentResults) -> list[Log
         is_covered = logged.end_line or (entry.is_incident and incidents.has_any)
         if entry.key.startswith(("log ", "ring ")) and not is_covered:
             finding = Finding(
-                Severity.WARNING, entry.key.partition(" ")[2], logged.explanation.sentence, basis=unaudited(False)
+                Severity.WARNING,
+                entry.key.partition(" ")[2],
+                logged.explanation.sentence,
+                basis=inferred(STILL_APPLIES),
             )
             finding = replace(finding, why=entry.means, remedies=entry_remedies(entry), about=(Subject(Part.LINK),))
             at = time_of_line(logged.line)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import PurePosixPath
 
-from corotui.cluster.basis import unaudited
+from corotui.cluster.basis import inferred
 from corotui.cluster.conf_findings import as_finding
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import bounded_conf
@@ -117,7 +117,8 @@ def _finding(diagnostic: Diagnostic, part: TextPart, document: Document, environ
             Evidence(f"assigned addresses: {format_list(addresses, most=6)}", name, "ip addr")
             for name, addresses in environment.addresses.items()
         ]
-        finding = replace(finding, basis=unaudited(False), evidence=tuple(evidence))
+        test = "Run `ip -brief address` on that node. The address is wrong if the whole output lacks it."
+        finding = replace(finding, basis=inferred(test), evidence=tuple(evidence))
     refused = () if diagnostic.stage == "wrong" else (Subject(Part.CONF), Subject(Part.RESTARTS))
     breaks = (*refused, *on_host("", *NEED_COROSYNC))
     remedy = Remedy("correct corosync.conf", manual="Run `corotui conf check FILE` for the change.")

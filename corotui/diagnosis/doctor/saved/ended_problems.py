@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
@@ -75,7 +75,7 @@ def _note(ended: dict[tuple[str, str], Evidence]) -> Iterator[Finding]:
             f"The logs show {format_count(count, 'earlier problem')} that {'has' if count == 1 else 'have'} ended.",
             why="A later line, a restart or the status in the archive shows the end.",
             evidence=tuple(ended.values())[-_MAX_LISTED:],
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, second_hand
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
 from corotui.stack.logs.error_ranking import LoggedError
@@ -14,6 +14,8 @@ from corotui.stack.messages.dictionary import Message
 
 LOGGED_ERROR: Final = "logged-error"
 """Finding code for an error that is quoted without an explanation."""
+STILL_APPLIES: Final = "Run `corotui doctor HOST` to see whether this still applies."
+"""The test of a finding that rests on a line in a saved log."""
 _MAX_FURTHER = 4
 
 
@@ -25,7 +27,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
     sentences = [_occurrence(error)]
     if entry is not None and error.has_ended:
         sentences.append(f"This has ended. At the time: {entry.means}")
-        return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip(), basis=UNAUDITED)
+        return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip(), basis=REPORTED)
     if entry is not None:
         sentences.insert(0, entry.means)
         remedies = entry_remedies(entry)
@@ -47,7 +49,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
         why=" ".join(filter(None, sentences)),
         evidence=tuple(evidence),
         remedies=remedies,
-        basis=unaudited(False),
+        basis=second_hand(STILL_APPLIES),
     )
 
 

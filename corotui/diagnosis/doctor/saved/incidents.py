@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.short_names import comparable_name
@@ -113,7 +113,7 @@ def _subjects(incident: Incident) -> tuple[Subject, ...]:
 def _link_finding(what: str) -> Finding:
     manual = "Check the cables, switch ports and load of this link. `corotui doctor --prove` tests it."
     return Finding(
-        Severity.WARNING, "link-failed", what, remedies=(Remedy("check the link", manual=manual),), basis=UNAUDITED
+        Severity.WARNING, "link-failed", what, remedies=(Remedy("check the link", manual=manual),), basis=REPORTED
     )
 
 

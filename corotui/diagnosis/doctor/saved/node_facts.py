@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.short_names import comparable_name
@@ -80,14 +80,14 @@ def _interface_finding(node: str, name: str, flags: str, *, is_only_link: bool) 
     return Finding(
         Severity.ERROR if is_only_link else Severity.WARNING,
         code,
-        f"{name} on {node} {state}, and corosync uses its address.",
+        f"{name} on {node} {state}, and corosync.conf lists its address.",
         node=node,
         place=name,
         evidence=(Evidence(f"{name}: <{flags}>", node, "ip addr"),),
         remedies=(Remedy(f"bring {name} up on {node}", manual=manual),),
         about=(node_subject(Part.INTERFACE, node),),
         breaks=on_host(node, *NEED_COROSYNC) if is_only_link else (),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 

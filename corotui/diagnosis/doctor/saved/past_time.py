@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import parse_int
@@ -90,7 +90,7 @@ def diagnose_past(
                     Evidence(f"{format_clock(event.at)} {event.text}", event.node, _source(event))
                     for event in sorted(around, key=lambda event: event.at)
                 ),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
         )
     messages = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -111,7 +111,7 @@ def _left_constraints(part: TextPart) -> Iterator[Finding]:
             f"A move or ban command has left {format_list(names, most=4)}.",
             why="Such a constraint also applies in a failover.",
             remedies=(Remedy("remove the constraint", manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -140,7 +140,7 @@ def _unit_findings(part: TextPart) -> Iterator[Finding]:
         about=(subject,),
         breaks=on_host(part.host, *NEED_COROSYNC) if subject.part is Part.COROSYNC else (),
         role=Role.PROBLEM,
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -153,7 +153,7 @@ def _add_corosync(results: PartResults, part: TextPart) -> list[NodeQuorum]:
         results.entries.append(found)
         if entry.severity != "info":
             code = _CODES.get(entry.key, entry.key.removeprefix("status "))
-            finding = Finding(Severity(entry.severity), code, found.sentence, why=entry.means, basis=UNAUDITED)
+            finding = Finding(Severity(entry.severity), code, found.sentence, why=entry.means, basis=REPORTED)
             about = () if entry.part is Part.OTHER else (Subject(entry.part),)
             results.corosync.append(replace(finding, remedies=entry_remedies(entry), about=about))
     return [] if quorum is None else [NodeQuorum(part.host, quorum)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency, format_list
 from corotui.cluster.reading import Unread
@@ -49,33 +49,31 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
     status = evidence.stack.status
     if not evidence.ring.quorate:
         what = "The cluster has no quorum, so further failures cannot be reviewed."
-        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor, basis=REPORTED)
         return
     if not evidence.ring.is_operational:
         what = "The cluster is already degraded. The review assumes one more failure."
-        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=REPORTED)
     omitted = [] if status is None else [item.name for item in status.services if item.state in _NOT_WORKING]
     if omitted:
         names = format_list(omitted, most=6)
         what = f"The review omits what is already down or unknown in these services: {names}."
-        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=SEEN)
     cib = evidence.stack.cib
     unclean = [] if status is None else [node.name for node in status.nodes if node.unclean]
     if unclean:
-        what = (
-            f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}, and recovers nothing until then."
-        )
-        why = "The review assumes that this fencing succeeds."
-        yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor, basis=UNAUDITED)
+        what = f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
+        why = "Until then, the resources that ran there stay down. The review assumes that this fencing succeeds."
+        yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor, basis=REPORTED)
     if status is None and cib is not None and cib.agents and not evidence.has_unread_resources:
         what = "Pacemaker is stopped or has no DC yet, so the effects on its resources are unknown."
-        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor, basis=UNAUDITED)
+        yield Finding(Severity.ERROR, "review-incomplete", what, remedies=doctor, basis=SEEN)
     for name in evidence.ring.members:
         failed = [f"`{query}`" for query in evidence.stack.of(name).unreadable]
         if failed or (evidence.is_unread(name) and name not in evidence.ring.unchecked):
             what = f"The fencing settings of {name} could not be read."
             why = f"{format_list(failed)} failed or timed out." if failed else "The review needs root on each node."
-            yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor, basis=UNAUDITED)
+            yield Finding(Severity.ERROR, "review-incomplete", what, name, why=why, remedies=doctor, basis=SEEN)
     if cib is not None and cib.undecided_options:
         what = f"{format_list(cib.undecided_options)} depends on a rule that corotui cannot evaluate."
         yield Finding(
@@ -83,7 +81,7 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
             "review-incomplete",
             what,
             why="The review assumes that the rule does not apply.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -98,7 +96,7 @@ def _unchecked_members(evidence: ReviewEvidence) -> Iterator[Finding]:
             f"The fencing settings of {format_list(evidence.ring.unchecked, most=6)} were not read.",
             why="With SBD, DLM or Proxmox HA, a node's own settings decide whether it is reset.",
             remedies=(Remedy("review the other nodes", manual="Run `corotui review` on each node."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -114,11 +112,11 @@ def _forced_quorum(evidence: ReviewEvidence) -> Iterator[Finding]:
             Severity.ERROR,
             QUORUM_FORCED,
             f"The cluster expects only {running} of the {configured} votes in corosync.conf.",
-            why="The expected votes were lowered by hand. The absent nodes could form a second partition with quorum.",
+            why="If the expected votes were lowered, the absent nodes can form a second partition with quorum.",
             remedies=(
                 Remedy("restore the votes", manual="Start the absent nodes, or run `corotui member remove NODE`."),
             ),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -129,10 +127,10 @@ def _quorum_device(evidence: ReviewEvidence) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "quorum-device-critical",
-            f"The quorum device has {device.votes} votes. While it is down, the loss of any node ends quorum.",
+            f"The quorum device has {device.votes} votes. While it is down, the loss of one node can end quorum.",
             why=f"{nodes} nodes tolerate a failure without a device. Proxmox VE's guide (2026) advises against a "
             "device for an odd number of nodes.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -144,7 +142,7 @@ def _token(evidence: ReviewEvidence) -> Iterator[Finding]:
             "token-long",
             f"The token timeout is {token} ms, so a failed node is noticed only after {detection_seconds(evidence)} s.",
             why=f"Red Hat supports up to {_MAX_TOKEN_MS} ms (article 3068821).",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -164,7 +162,7 @@ def _latency(evidence: ReviewEvidence) -> Iterator[Finding]:
                 "link-latency",
                 f"knet's average round-trip time on link {link.link} is {format_latency(link.latency / 1000)}.",
                 why=why,
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 
@@ -188,10 +186,10 @@ def _boot(evidence: ReviewEvidence) -> Iterator[Finding]:
             yield Finding(
                 Severity.WARNING,
                 "not-started-at-boot",
-                f"{program} does not start at boot on {format_list(names, most=6)}.",
+                f"{program} is not enabled to start at boot on {format_list(names, most=6)}.",
                 why="A node that was fenced stays out until an operator starts it. Some sites want that.",
                 remedies=(Remedy(f"enable {program}", manual=f"Run `systemctl enable {unit}` on these nodes."),),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 
@@ -201,7 +199,7 @@ def _unattended_restarts(evidence: ReviewEvidence) -> Iterator[Finding]:
     for name, node in evidence.fencing.items():
         if isinstance(node.restarted_units, Unread):
             what = f"Not checked: the settings of needrestart on {name} ({node.restarted_units.reason})."
-            yield Finding(Severity.INFO, "review-incomplete", what, name, basis=UNAUDITED)
+            yield Finding(Severity.INFO, "review-incomplete", what, name, basis=SEEN)
             continue
         running = [unit for unit in node.restarted_units if unit == "corosync" or evidence.runs_pacemaker(name)]
         if running:
@@ -217,5 +215,5 @@ def _unattended_restarts(evidence: ReviewEvidence) -> Iterator[Finding]:
         f"needrestart can restart {programs} on {format_list(names, most=6)} after an unattended upgrade.",
         why="It restarts each service that uses an updated library, without regard to quorum or to the other nodes.",
         remedies=(Remedy("exclude the cluster's daemons from needrestart", manual=manual),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )

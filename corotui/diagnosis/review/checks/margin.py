@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import ceil
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_datetime, format_duration
 from corotui.cluster.text import parse_int
@@ -58,7 +58,7 @@ def margin_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
         "removed. `corotui why` shows what the nodes were doing.",
         evidence=_evidence(near[-_MAX_EVIDENCE:]),
         remedies=tuple(remedies),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from math import ceil
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
@@ -40,7 +40,7 @@ def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutco
             remedies=(
                 Remedy("enable fencing", manual=f"Run `corotui fencing add`, or configure SBD and set {option}=true."),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if is_all_unmanaged(evidence):
         yield Finding(
@@ -49,11 +49,11 @@ def pacemaker_findings(evidence: ReviewEvidence, outcomes: Sequence[FailureOutco
             "Pacemaker manages no resource, so it neither fences a failed node nor recovers its services.",
             why="Maintenance mode is on, or all resources are unmanaged.",
             remedies=(Remedy("end maintenance mode", manual="Run `corotui doctor`, which shows the impact first."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if cib.no_quorum_policy == "ignore" and len(evidence.settings.node_ids) > 2:
         what = "no-quorum-policy is ignore, so a partition without quorum can fence the majority."
-        yield Finding(Severity.WARNING, "quorum-policy", what, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "quorum-policy", what, basis=SEEN)
     yield from _leftovers(cib)
 
 
@@ -68,7 +68,7 @@ def _devices(evidence: ReviewEvidence) -> Iterator[Finding]:
             "fence-device-down",
             what,
             remedies=(Remedy("fix the device", manual=advice),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -90,7 +90,7 @@ def _race(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Itera
     )
     what = "No delay favors one node, so the two nodes can fence each other at the same time."
     yield Finding(
-        Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),), basis=UNAUDITED
+        Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),), basis=SEEN
     )
 
 
@@ -122,7 +122,7 @@ def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
         else:
             what = f"{cib.option_name('timeout')} is only {timeout:g} s."
             remedy = set_property(cib.option_name("timeout"), wanted)
-        yield Finding(severity, "fencing-timeout-short", what, why=why, remedies=(remedy,), basis=UNAUDITED)
+        yield Finding(severity, "fencing-timeout-short", what, why=why, remedies=(remedy,), basis=SEEN)
 
 
 def _fencing_monitors(cib: Cib) -> Iterator[Finding]:
@@ -140,7 +140,7 @@ def _fencing_monitors(cib: Cib) -> Iterator[Finding]:
             f"One failed monitor of {format_list(names, most=6)} gets the node fenced (on-fail=fence).",
             why="A timeout also counts as a failure. The fencing interrupts all resources on the node.",
             remedies=(Remedy("check that this is intended", manual=advice),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -158,10 +158,10 @@ def _leftovers_of_move(resource: str, names: Sequence[str]) -> Iterator[Finding]
     yield Finding(
         Severity.WARNING,
         "constraint-left-over",
-        f"A move by corotui still restricts {resource}: {format_list(names)}.",
+        f"A move by corotui has left constraints for {resource}: {format_list(names)}.",
         why="These constraints override the preferences of the resource until an hour after the move.",
         remedies=(Remedy("remove the constraints", manual=f"{manual} The resource may then move."),),
-        basis=UNAUDITED,
+        basis=SEEN,
     )
 
 
@@ -175,10 +175,10 @@ def _leftovers(cib: Cib) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "constraint-left-over",
-            f"A move or ban command still restricts {resource}: {format_list(names, most=6)}.",
-            why="These constraints stay until they are cleared, and a ban also applies in a failover.",
+            f"A move or ban command has left constraints for {resource}: {format_list(names, most=6)}.",
+            why="Without a lifetime, they apply until they are cleared. A ban also applies in a failover.",
             remedies=(Remedy("clear the constraints", manual=f"Run `{clear}`. The resource may then move."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     for resource in dict.fromkeys(location.resource for location in cib.locations):
         yield from _leftovers_of_move(resource, move_constraints(cib, resource))
@@ -192,5 +192,5 @@ def _leftovers(cib: Cib) -> Iterator[Finding]:
             remedies=(
                 Remedy("clear the failures", manual=f"Fix the cause, then run `{cleanup}`. The resource may move."),
             ),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

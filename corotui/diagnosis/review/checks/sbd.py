@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import ceil
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.model import StackQuery
@@ -32,7 +32,7 @@ def sbd_findings(evidence: ReviewEvidence) -> Iterator[Finding]:
             risk.code,
             risk.message,
             remedies=(Remedy("remove the risk", manual=risk.advice),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     by_node = evidence.stack.sbd
     if not by_node:
@@ -61,11 +61,11 @@ def _coverage(evidence: ReviewEvidence) -> Iterator[Finding]:
                 remedies=(
                     Remedy("start sbd", manual=f"Run `systemctl enable sbd` there, then `corotui restart {name}`."),
                 ),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
     if len({(sbd.watchdog_timeout, len(sbd.disks)) for sbd in by_node.values()}) > 1:
         what = f"The watchdog timeout or the number of SBD disks differs between {format_list(list(by_node), most=6)}."
-        yield Finding(Severity.WARNING, "sbd-settings-differ", what, basis=UNAUDITED)
+        yield Finding(Severity.WARNING, "sbd-settings-differ", what, basis=SEEN)
 
 
 def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
@@ -75,7 +75,7 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             "sbd-msgwait-short",
             f"SBD's msgwait ({sbd.msgwait} s) is less than twice its watchdog timeout ({sbd.watchdog_timeout} s).",
             why="A node can count as fenced before its watchdog has reset it.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if not sbd.watches_pacemaker:
         what = "SBD_PACEMAKER is off, so sbd ignores Pacemaker's state and quorum."
@@ -85,17 +85,17 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             "sbd-ignores-pacemaker",
             what,
             why=why,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     if sbd.start_timeout is not None and sbd.start_delay >= sbd.start_timeout:
         needed = ceil(_MARGIN * sbd.start_delay)
         yield Finding(
             Severity.ERROR,
             "sbd-start-timeout-short",
-            f"SBD_DELAY_START ({sbd.start_delay} s) exceeds sbd.service's start timeout ({sbd.start_timeout:g} s).",
+            f"SBD_DELAY_START ({sbd.start_delay} s) reaches sbd.service's start timeout ({sbd.start_timeout:g} s).",
             why="sbd and Pacemaker cannot start after a reboot.",
             remedies=(Remedy("extend the timeout", manual=f"Set TimeoutStartSec={needed} with `systemctl edit sbd`."),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     platform = evidence.platform
     if platform is not None and sbd.watchdog_timeout < platform.watchdog_timeout:
@@ -105,16 +105,16 @@ def _own_settings(evidence: ReviewEvidence, sbd: Sbd) -> Iterator[Finding]:
             f"SBD's watchdog timeout is only {sbd.watchdog_timeout} s.",
             why=f"Host maintenance can pause a node for longer. For {platform.name}, {platform.source} gives "
             f"{platform.watchdog_timeout} s.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     wanted = detection_seconds(evidence) + (sbd.msgwait or 2 * sbd.watchdog_timeout)
     if 0 < sbd.start_delay < wanted:
         yield Finding(
             Severity.WARNING,
             "sbd-start-delay-short",
-            f"SBD_DELAY_START ({sbd.start_delay} s) is shorter than a fencing takes ({wanted} s).",
+            f"SBD_DELAY_START ({sbd.start_delay} s) is shorter than a fencing can take ({wanted} s).",
             why="A node that boots quickly rejoins before its own fencing is complete, and then stops Pacemaker.",
-            basis=UNAUDITED,
+            basis=SEEN,
         )
 
 
@@ -130,7 +130,7 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"({sbd.watchdog_timeout} s).",
             why="Pacemaker can start a lost node's resources elsewhere before that node has been reset.",
             remedies=(set_property(watchdog_option, reset_time),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     wait = max(cib.watchdog_timeout, reset_time) if sbd.is_diskless else sbd.msgwait or reset_time
     detection = detection_seconds(evidence)
@@ -142,7 +142,7 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"{timeout_option} ({cib.fencing_timeout:g} s) is less than 1.2 times the {wait:g} s that SBD needs.",
             why="Fencing can time out before SBD has completed it.",
             remedies=remedies,
-            basis=UNAUDITED,
+            basis=SEEN,
         )
     elif cib.fencing_timeout < _MARGIN * wait + detection:
         yield Finding(
@@ -151,5 +151,5 @@ def _pacemaker_timeouts(evidence: ReviewEvidence, sbd: Sbd, cib: Cib) -> Iterato
             f"{timeout_option} ({cib.fencing_timeout:g} s) leaves no room for token + consensus ({detection} s).",
             why=f"crmsh (2026) adds that time to 1.2 times the {wait:g} s that SBD needs.",
             remedies=remedies,
-            basis=UNAUDITED,
+            basis=SEEN,
         )

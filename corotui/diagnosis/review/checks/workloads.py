@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.review.evidence import ReviewEvidence
@@ -38,11 +38,11 @@ def _staying_addresses(state: Pacemaker, cib: Cib) -> Iterator[Finding]:
             yield Finding(
                 Severity.WARNING,
                 ADDRESS_STAYS,
-                f"{tie.name} would not follow a takeover of {tie.primary.name}, because {tie.reason(cib)}.",
+                f"{tie.name} may not follow a takeover of {tie.primary.name}, because {tie.reason(cib)}.",
                 place=tie.name,
                 why="If the former primary's node keeps running, the address stays there, and clients reach a standby.",
                 remedies=(Remedy(f"let {tie.name} follow the primary", manual=tie.advice(cib)),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -74,7 +74,7 @@ def _enqueue_servers(state: Pacemaker, cib: Cib) -> Iterator[Finding]:
                     place=copy.name,
                     why="If that node fails, SAP loses its lock table, and all open transactions are aborted.",
                     remedies=(Remedy(f"move {copy.name} to another node", manual=manual),),
-                    basis=UNAUDITED,
+                    basis=REPORTED,
                 )
 
 
@@ -93,7 +93,7 @@ def _hana_hooks(state: Pacemaker, cib: Cib) -> Iterator[Finding]:
                 why="Pacemaker then learns of a lost synchronization only at the next monitor, and can promote a "
                 "secondary that lacks committed data.",
                 remedies=(Remedy("set up HANA's hook", manual=manual),),
-                basis=UNAUDITED,
+                basis=SEEN,
             )
 
 
@@ -108,5 +108,5 @@ def _gfs2_policy(cib: Cib) -> Iterator[Finding]:
             f"no-quorum-policy is {cib.no_quorum_policy}, but {format_list(mounts, most=3)} mounts GFS2.",
             why="Without quorum, Pacemaker tries to unmount GFS2, which fails. All remaining nodes are then fenced.",
             remedies=(Remedy("set no-quorum-policy to freeze", manual=manual),),
-            basis=UNAUDITED,
+            basis=SEEN,
         )

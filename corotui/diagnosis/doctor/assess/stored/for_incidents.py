@@ -12,7 +12,7 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CHANGED, COMPARED, Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import excerpt
@@ -165,7 +165,7 @@ def _explains(cause: KeptCause, subjects: tuple[Subject, ...]) -> bool:
         return False
     finding = recorded_finding(cause.code, cause.nodes)
     is_same_part = part is subjects[0].part and not set(finding.about).isdisjoint(subjects)
-    return is_same_part or explains(finding, Finding(Severity.ERROR, "", "", about=subjects, basis=UNAUDITED))
+    return is_same_part or explains(finding, Finding(Severity.ERROR, "", "", about=subjects, basis=SEEN))
 
 
 def _without_guesses(incident: Incident, cause: KeptCause) -> Incident:

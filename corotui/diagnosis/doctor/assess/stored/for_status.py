@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from corotui.cluster.basis import UNAUDITED
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part, Subject
@@ -16,7 +16,7 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import Interval, IntervalKind
 
 _LEAVING = 30.0  # seconds after a diagnosis in which its node may still form a membership of its own
-_NO_QUORUM = Finding(Severity.ERROR, "", "", about=(Subject(Part.QUORUM),), basis=UNAUDITED)
+_NO_QUORUM = Finding(Severity.ERROR, "", "", about=(Subject(Part.QUORUM),), basis=SEEN)
 
 
 def recorded_causes(events: Iterable[RingEvent], ring: Ring) -> list[RingEvent]:

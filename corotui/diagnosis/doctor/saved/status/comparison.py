@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations, islice
 from typing import NamedTuple
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import (
     PROBLEMS_ENDED,
     SEPARATE_RINGS,
@@ -30,10 +30,15 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker
 
 _SAME_MOMENT = 10.0  # seconds in which one tool saves several listings
-_SAME_VISIT = 60.0  # seconds in which a person runs a command on each node
 _SAME_OUTAGE = 900.0  # seconds in which archives are made on each node
 _MAX_QUOTED = 3
 _MAX_QUOTE = 100
+_COMPARE_SIDES = inferred(
+    "Run `corosync-quorumtool -s` on all nodes at the same time. They are apart if they list different members."
+)
+_COMPARE_NODELISTS = inferred(
+    "Run `corosync-cmapctl nodelist` on these nodes. They are separate clusters if the lists differ."
+)
 _SPLIT_REMEDY = Remedy(
     "stop one side",
     manual="Decide which side has the data to keep. Power off the other side before you repair the network. "
@@ -124,7 +129,6 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
     if not _may_be_same_cluster(first, second) or not _are_apart(first.state, second.state):
         return
     sides = (first, second)
-    is_certain = abs(_distance(first, second)) <= _SAME_VISIT and None not in (first.updated_at, second.updated_at)
     times = tuple(
         Evidence(f"status of {format_datetime(side.updated_at)}", side.state.dc) for side in sides if side.updated_at
     )
@@ -150,10 +154,18 @@ def _split(first: SavedStatus, second: SavedStatus) -> Iterator[Finding]:
         why=why,
         evidence=times,
         remedies=(_SPLIT_REMEDY,),
-        basis=unaudited(is_certain),
+        basis=_basis_of_sides(sides),
         about=(Subject(Part.UNITY),),
         breaks=_missed_by_others([_online(side) for side in sides]),
     )
+
+
+def _basis_of_sides(sides: Iterable[SavedStatus]) -> Basis:
+    """Within a minute, one node can start and another stop. Their statuses then look like those of a split."""
+    times = [status.updated_at or 0.0 for status in sides]
+    if all(times) and max(times) - min(times) <= _SAME_MOMENT:
+        return REPORTED
+    return _COMPARE_SIDES
 
 
 def _online(status: SavedStatus) -> tuple[str, ...]:
@@ -173,20 +185,18 @@ def _partitions(statuses: Sequence[SavedStatus]) -> Iterator[Finding]:
         if is_one_outage and _are_apart(first.state, second.state):
             sides |= {_online(first): first, _online(second): second}
     if sides:
-        times = [status.updated_at or 0.0 for status in sides.values()]
-        is_certain = all(times) and max(times) - min(times) <= _SAME_VISIT
         lacks_quorum = any(not status.state.quorate for status in sides.values())
-        finding = _apart(["+".join(side) for side in sides], is_certain=is_certain, lacks_quorum=lacks_quorum)
+        finding = _apart(["+".join(side) for side in sides], _basis_of_sides(sides.values()), lacks_quorum=lacks_quorum)
         yield replace(finding, breaks=_missed_by_others(list(sides)))
 
 
-def _apart(sides: Sequence[str], *, is_certain: bool, lacks_quorum: bool) -> Finding:
+def _apart(sides: Sequence[str], basis: Basis, *, lacks_quorum: bool) -> Finding:
     return Finding(
         Severity.ERROR if lacks_quorum else Severity.WARNING,
         "silent-drop",
         f"corosync runs on {format_list(sides, most=6)}, but they do not reach each other.",
         remedies=(_APART_REMEDY,),
-        basis=unaudited(is_certain),
+        basis=basis,
         about=(Subject(Part.PATH),),
     )
 
@@ -206,7 +216,7 @@ def _separate(clusters: Sequence[str]) -> Finding:
     what = f"The statuses show separate clusters, which do not know each other: {format_list(clusters)}."
     about = (Subject(Part.UNITY),)
     return Finding(
-        Severity.WARNING, SEPARATE_RINGS, what, remedies=(_SEPARATE_REMEDY,), basis=unaudited(False), about=about
+        Severity.WARNING, SEPARATE_RINGS, what, remedies=(_SEPARATE_REMEDY,), basis=_COMPARE_NODELISTS, about=about
     )
 
 
@@ -215,7 +225,9 @@ def _single_places(state: Pacemaker) -> dict[str, list[str]]:
     online = state.online_names
     places = {}
     for resource in state.service_resources:
-        if nodes := [node for node in (resource.promoted if resource.is_clone else resource.nodes) if node in online]:
+        # Pacemaker also lists a resource on a node where only its probe or its stop has failed.
+        active = resource.promoted if resource.is_clone else resource.working
+        if nodes := [node for node in active if node in online]:
             places[resource.name] = nodes
     return places
 
@@ -232,7 +244,7 @@ def _ended(replaced: Sequence[SavedStatus]) -> Iterator[Finding]:
                 what,
                 why="A later status replaces it.",
                 evidence=evidence,
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 
@@ -316,14 +328,14 @@ def membership_findings(quorums: Sequence[NodeQuorum]) -> Iterator[Finding]:
         are_apart = set(members[0]).isdisjoint(members[1])
         if are_apart and first.quorate and second.quorate:
             what = f"The cluster is split, and both sides have quorum: {format_list(views)}."
-            yield Finding(Severity.ERROR, SPLIT_BRAIN, what, remedies=(_SPLIT_REMEDY,), basis=unaudited(False))
+            yield Finding(Severity.ERROR, SPLIT_BRAIN, what, remedies=(_SPLIT_REMEDY,), basis=_COMPARE_SIDES)
         elif are_apart and False in (first.quorate, second.quorate):
             sides = dict.fromkeys(f"node {'+'.join(_member_ids(quorum.status))}" for quorum in listed)
-            yield _apart(list(sides), is_certain=False, lacks_quorum=True)
+            yield _apart(list(sides), _COMPARE_SIDES, lacks_quorum=True)
         else:
             what = f"The nodes disagree about the members: {format_list(views)}."
             why = "The outputs are from different moments, or the cluster is split."
-            yield Finding(Severity.WARNING, VIEWS_DISAGREE, what, why=why, basis=unaudited(False))
+            yield Finding(Severity.WARNING, VIEWS_DISAGREE, what, why=why, basis=_COMPARE_SIDES)
         return
 
 

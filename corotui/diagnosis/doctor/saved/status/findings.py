@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from corotui.cluster.basis import UNAUDITED, unaudited
+from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import excerpt, format_list
@@ -27,6 +27,7 @@ from corotui.stack.pacemaker.values import INFINITY, PROMOTION_SCORE, format_sco
 _NOTICE = "status-notice"
 _MAX_NOTICES = 4
 _MAX_QUOTE = 200
+_READ_WHOLE_STATE = "Run `corotui doctor HOST`, which reads all instances and the constraints."
 _FAILURE_CODES = ("resource-failed", "fence-device-down", "resource-failed-once")
 _FROM_ABSENCE = ("resource-stopped", "resource-not-promoted", "resource-no-failover", INSTANCE_MISSING)
 _CAUSAL_ORDER = (
@@ -35,12 +36,12 @@ _CAUSAL_ORDER = (
     *("node-maintenance", "resource-not-promoted", "resource-unmanaged", "node-offline", "resource-stopped"),
 )
 _ATTRIBUTES = (
-    (r"#health.*=red", "node-unhealthy", "reports bad health"),
+    (r"#health.*=red", "node-unhealthy", "has bad health"),
     (r"pingd?=0", "node-unhealthy", "reaches none of its ping targets"),
-    (r"ethmonitor-.*=0", "node-unhealthy", "reports that an interface is down"),
+    (r"ethmonitor-.*=0", "node-unhealthy", "has an interface that is down"),
     (r"hana_\w+_roles=\d:N:.*", STANDBY_UNFIT, "has a standalone HANA, which is not registered for replication"),
     (r"hana_\w+_sync_state=SFAIL", STANDBY_UNFIT, "has a HANA secondary that is not in sync"),
-    (r".*-data-status=DISCONNECT", STANDBY_UNFIT, "is recorded as not replicating, so it cannot be promoted"),
+    (r".*-data-status=DISCONNECT", STANDBY_UNFIT, "is not replicating, so it cannot be promoted"),
 )
 """The values with which the health agents, ping, ethmonitor, SAPHana and pgsql record a fault of a node."""
 
@@ -83,7 +84,7 @@ def _no_controller() -> Finding:
         why="This is normal only for about 20 s after Pacemaker starts.",
         remedies=(Remedy("check Pacemaker", manual=manual, is_general=True),),
         about=(Subject(Part.PACEMAKER, SOME_NODE),),
-        basis=UNAUDITED,
+        basis=REPORTED,
     )
 
 
@@ -119,8 +120,8 @@ def _adapted(status: SavedStatus, finding: Finding) -> Finding:
     if finding.code == INSTANCE_MISSING and not status.shows_options:
         why = "A constraint may keep it from that node. The output shows no constraints."
         finding = replace(finding, severity=Severity.INFO, why=why)
-    if not _is_proven(status, finding.code):
-        finding = replace(finding, basis=unaudited(False))
+    if finding.certain and not _is_proven(status, finding.code):
+        finding = replace(finding, basis=inferred(_READ_WHOLE_STATE))
     is_down = any(service.state is ServiceState.DOWN for service in state.services)
     if is_down and finding.code in ("resource-failed", "resource-stopped"):
         return replace(finding, severity=Severity.ERROR)
@@ -143,7 +144,8 @@ def _unclean(status: SavedStatus, finding: Finding) -> Finding:
         finding = replace(finding, what=finding.what + reason)
     if state.fence_devices and len(state.failed_devices) == len(state.fence_devices):
         names = format_list([device.name for device in state.fence_devices], most=4)
-        return replace(finding, what=f"{finding.what} All fence devices have failed: {names}.", why="")
+        devices = "fence devices" if status.instances.is_whole else "listed fence devices"
+        return replace(finding, what=f"{finding.what} All {devices} have failed: {names}.", why="")
     if not status.shows_quorum and not finding.evidence:
         return replace(finding, why="The output does not show whether the cluster has quorum, which fencing needs.")
     if state.quorate and not (state.fence_devices or finding.evidence or status.shows_options):
@@ -161,14 +163,19 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
         why = "By default, Pacemaker then runs no resources and fences no node."
         remedy = Remedy("restore the missing votes", manual=manual)
         breaks = () if state.may_run_resources else (STOPPED_RESOURCES,)
-        yield Finding(
-            Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,), breaks=breaks, basis=UNAUDITED
-        )
+        yield Finding(Severity.ERROR, "majority-lost", what, why=why, remedies=(remedy,), breaks=breaks, basis=REPORTED)
     if status.lacks_fence_device:
-        what = "Fencing is enabled, but no fence device is configured, so Pacemaker starts no resources."
+        what = "Fencing is enabled, but no fence device is configured."
+        why = "Pacemaker then starts no resource that requires fencing, as all do by default."
         remedy = Remedy("configure fencing", manual="Run `corotui fencing add`, or configure SBD.")
         yield Finding(
-            Severity.ERROR, "node-unfenceable", what, remedies=(remedy,), breaks=(STOPPED_RESOURCES,), basis=UNAUDITED
+            Severity.ERROR,
+            "node-unfenceable",
+            what,
+            why=why,
+            remedies=(remedy,),
+            breaks=(STOPPED_RESOURCES,),
+            basis=REPORTED,
         )
     for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
         if names := [node.name for node in state.members if node.state == word]:
@@ -176,14 +183,14 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
             manual = f"Run `systemctl status corosync pacemaker` on {names[0]}."
             remedy = Remedy("check the node", manual=manual, is_general=True)
             about = subjects_on(map(comparable_name, names), Part.PACEMAKER)
-            yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about, basis=UNAUDITED)
+            yield Finding(Severity.WARNING, code, what, remedies=(remedy,), about=about, basis=REPORTED)
     unclean = {node.name for node in state.nodes if node.unclean}
     if failures := [failure for failure in state.fence_failures if failure.resource not in unclean]:
         what = f"An attempt to fence {failures[0].resource} has failed."
         remedy = Remedy("test the fence devices", manual="Run `corotui fencing status`.")
         evidence = failure_evidence(failures)
         yield Finding(
-            Severity.WARNING, "fence-attempt-failed", what, evidence=evidence, remedies=(remedy,), basis=UNAUDITED
+            Severity.WARNING, "fence-attempt-failed", what, evidence=evidence, remedies=(remedy,), basis=REPORTED
         )
 
 
@@ -203,7 +210,7 @@ def _other_failures(state: Pacemaker) -> Iterator[Finding]:
             evidence=failure_evidence(failures[1:]),
             remedies=(retry_remedy(name),),
             about=(Subject(Part.RESOURCE, name),),
-            basis=UNAUDITED,
+            basis=REPORTED,
         )
 
 
@@ -211,7 +218,9 @@ def _attributes(status: SavedStatus) -> Iterator[Finding]:
     for (node, name), value in status.attributes.items():
         for pattern, code, meaning in _ATTRIBUTES:
             if re.fullmatch(pattern, f"{name}={value}"):
-                yield Finding(Severity.WARNING, code, f"{node} {meaning} ({name}={value}).", node, basis=UNAUDITED)
+                # An attribute keeps its value after the agent that has set it has stopped.
+                what = f"According to its attribute {name}={value}, {node} {meaning}."
+                yield Finding(Severity.WARNING, code, what, node, basis=REPORTED)
 
 
 def _rejected_standbys(status: SavedStatus) -> Iterator[Finding]:
@@ -224,9 +233,9 @@ def _rejected_standbys(status: SavedStatus) -> Iterator[Finding]:
             and standbys
             and all(parse_score(status.attributes.get((node, name), "0")) < 0 for node in standbys)
         ):
-            what = f"{resource.name} cannot be promoted on {format_list(standbys, most=4)}, because {name} is negative."
-            why = "The agent has rejected every standby, so the service would stay down after a failure."
-            yield Finding(Severity.WARNING, STANDBY_UNFIT, what, place=resource.name, why=why, basis=UNAUDITED)
+            what = f"{resource.name} has a negative promotion score ({name}) on {format_list(standbys, most=4)}."
+            why = "Unless a constraint outweighs that score, none of these standbys can take over after a failure."
+            yield Finding(Severity.WARNING, STANDBY_UNFIT, what, place=resource.name, why=why, basis=REPORTED)
 
 
 def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
@@ -242,7 +251,7 @@ def _fail_counts(status: SavedStatus) -> Iterator[Finding]:
                 why="It may not run there until the failure is cleared." if is_banned else "",
                 remedies=(retry_remedy(item.resource),),
                 about=(Subject(Part.RESOURCE, item.resource),),
-                basis=UNAUDITED,
+                basis=REPORTED,
             )
 
 
@@ -250,9 +259,9 @@ def _notices(status: SavedStatus) -> Iterator[Finding]:
     unclean = {node.name for node in status.state.nodes if node.unclean}
     if pending := [name for name in dict.fromkeys(status.state.pending_fencing) if name not in unclean]:
         yield Finding(
-            Severity.WARNING, _NOTICE, f"The fencing of {format_list(pending, most=4)} is pending.", basis=UNAUDITED
+            Severity.WARNING, _NOTICE, f"The fencing of {format_list(pending, most=4)} is pending.", basis=REPORTED
         )
     for text in status.notices[:_MAX_NOTICES]:
         yield Finding(
-            Severity.WARNING, _NOTICE, f'The status says: "{excerpt(redact(text), _MAX_QUOTE)}"', basis=UNAUDITED
+            Severity.WARNING, _NOTICE, f'The status says: "{excerpt(redact(text), _MAX_QUOTE)}"', basis=REPORTED
         )
