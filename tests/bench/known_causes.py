@@ -20,7 +20,7 @@ from dataclasses import asdict, astuple, dataclass, fields, replace
 from functools import partial
 from pathlib import Path
 
-from tests.support.cases.grading import Document, Grade, false_claims_without, grade
+from tests.support.cases.grading import Document, Grade, false_claims_without, grade, right_cause_is_certain
 from tests.support.cases.recordings import COMMANDS, RECORDINGS, case_paths, load_case
 from tests.support.cases.scenarios import scenario_of
 from tests.support.cases.staging import record_case
@@ -34,6 +34,8 @@ class Result:
     released: Grade
     now: Grade
     text: str
+    is_certain: bool | None
+    """Whether the first cause is certain. None if the case has no fault, or if that cause is wrong."""
 
 
 def record_seed(seed: int, folder: Path, released: Path) -> str:
@@ -73,7 +75,7 @@ def measure(path: Path) -> Result:
         failed = [name for name, has_passed in asdict(result).items() if not has_passed]
         lines.append(f"  {label:5} {_summary(document)}{'  FAILS ' if failed else ''}{', '.join(failed)}")
     lines += [f"  not recorded: {query}" for query in (*doctor.unrecorded, *status.unrecorded)]
-    return Result(*grades, "\n".join(lines))
+    return Result(*grades, "\n".join(lines), right_cause_is_certain(case, doctor.document))
 
 
 def _summary(document: Document) -> str:
@@ -97,6 +99,8 @@ def report(folder: Path, jobs: int, *, is_verbose: bool) -> None:
         released = sum(getattr(result.released, criterion.name) for result in results)
         now = sum(getattr(result.now, criterion.name) for result in results)
         print(f"{criterion.name:22}{released:5}{now:7}")
+    right = [result.is_certain for result in results if result.is_certain is not None]
+    print(f"\n{sum(right)} of {len(right)} right first causes are certain.")
 
 
 def lose_each_reply(path: Path) -> list[str]:

@@ -78,6 +78,15 @@ def grade(case: RecordedCase, doctor: Document, status: Document) -> Grade:
     )
 
 
+def right_cause_is_certain(case: RecordedCase, doctor: Document) -> bool | None:
+    """Return whether the first problem is certain, or None unless it names an active fault."""
+    first = next((finding for finding in doctor["findings"] if finding["role"] == "problem"), None)
+    active = [item for item in case.injections if item.course is not Course.OVER]
+    if first is None or not any(_names(first, item) for item in active):
+        return None
+    return first["certain"]
+
+
 def false_claims_without(case: RecordedCase, index: int) -> list[str]:
     """Return the certain findings that are not true if one reply to the doctor is lost."""
     conversation = case.conversations["doctor"]
