@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from corotui.cluster.basis import SEEN
@@ -14,8 +16,11 @@ from corotui.ssh.fanout import Shells
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent, LogLine
 from corotui.stack.logs.parts import split_parts
+from tests.support.command_line import CommandLine, run
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import CLUSTER, conf_of, no_sleep, recorded_nodes
+
+__all__ = ["run"]
 
 
 def side(own: str, other: str, at: str, *, quorum: str = "with", ip: str = "Started") -> str:
@@ -74,3 +79,17 @@ async def test_change_before_a_good_start_is_not_part_of_a_finding(subject: str,
     (explained,) = with_changes(found.case.context, [finding], [change])
     assert explained.what == finding.what
     assert bool(explained.why) != has_started
+
+
+def test_failed_probe_comes_before_the_message_that_it_has_caused(tmp_path: Path, run: CommandLine) -> None:
+    log = tmp_path / "messages"
+    log.write_text(
+        "Jan 04 10:00:01 node1 pacemaker-schedulerd[1]:  warning: Unexpected result (not configured: ip is mandatory) "
+        "was recorded for probe of vip on node1 at Jan  4 10:00:00 2027\n"
+        "Jan 04 10:00:01 node1 pacemaker-schedulerd[1]:  error: ocf resource vip might be active on 3 nodes "
+        "(attempting recovery)\n"
+    )
+    first, second = run.json("doctor", "--from", log)["findings"]
+    assert first["code"] == "incident"
+    assert "ip is mandatory" in first["why"]
+    assert (second["code"], second["certain"]) == ("active-twice", False)

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.subject import Role
+from corotui.cluster.subject import Part, Role
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.saved.error_findings import error_finding
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, LoggedFailure, PartResults
-from corotui.diagnosis.doctor.saved.subjects import about_error
+from corotui.diagnosis.doctor.saved.subjects import about_error, is_reaction
 from corotui.stack.logs.error_ranking import LoggedError
 from corotui.stack.logs.error_rating import Author
 from corotui.stack.logs.quotes import Gravity
@@ -119,6 +119,8 @@ class ErrorSelection:
         is_picked = error.line.is_picked
         if not error.gives_reason:
             return True
+        if is_reaction(error) and any(failure.finding.about[0].part is Part.RESOURCE for failure in self._failures):
+            return False
         if not error.is_convincing and not (is_picked and message.entry):
             return False
         if self._is_in_aftermath(error) or (message.author is Author.UNNAMED and not is_picked):

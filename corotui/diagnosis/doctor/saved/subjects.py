@@ -28,6 +28,7 @@ NEED_COROSYNC: Final = (Part.MEMBERSHIP, Part.QUORUM, *_NEED_QUORUM)
 """What a node loses if its corosync does not run, or reaches no other node."""
 _CUT_OFF = (Part.INTERFACE, Part.SCHEDULING, Part.RESTARTS)
 """A fault of these parts is enough for that loss."""
+_SCHEDULERS = ("pacemaker-schedulerd", "pengine")
 _UNITS = {
     "corosync": Part.COROSYNC,
     "corosync-qdevice": Part.QDEVICE,
@@ -97,6 +98,11 @@ def _as_cause(part: Part, host: str) -> tuple[Subject, ...]:
     return on_host(host, part)
 
 
+def is_reaction(error: LoggedError) -> bool:
+    """True for a known message of the scheduler. It can follow a failed action, but does not cause one."""
+    return error.message.entry is not None and error.message.program in _SCHEDULERS
+
+
 def about_error(finding: Finding, error: LoggedError, failed: Collection[str], stopped: Collection[str]) -> Finding:
     """Return the finding for a logged error with its subjects. A status shows the `failed` and `stopped` resources."""
     message = error.message
@@ -105,6 +111,8 @@ def about_error(finding: Finding, error: LoggedError, failed: Collection[str], s
         resources = list(failed)
     if message.entry is not None:
         finding = about_entry(finding, message.entry, error.host)
+    if is_reaction(error):
+        return finding
     if finding.about:  # the dictionary knows what it breaks, so a failure soon after it may be a coincidence
         resources = [message.resource] if message.resource else []
     else:
