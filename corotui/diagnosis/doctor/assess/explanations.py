@@ -24,6 +24,7 @@ from corotui.diagnosis.incidents.change_text import dated_change_text, group_tex
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
 from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.services.checks import CHECK_FAILED
 from corotui.monitor.services.probes import PROBE_FAILED
 from corotui.stack.logs.quotes import Gravity
 from corotui.stack.logs.references import references
@@ -185,7 +186,7 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
         symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
     if finding.code == "node-standby":
         symptom = replace(symptom, names=("standby", "crm_standby"), depends_on_files=False)
-    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY, PROBE_FAILED):
+    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY, PROBE_FAILED, CHECK_FAILED):
         symptom = replace(symptom, configuration_period=0.0)  # Pacemaker has no part in these
     elif subject.runs_elsewhere:
         symptom = replace(symptom, configuration_period=_REACTION)
