@@ -601,6 +601,7 @@ class StateChanges(TypedDict, total=False):
     plan: Plan | None
     progress: Progress | None
     ring: Ring | None
+    was_formed: bool
     review: Review | None
     power: PowerCheck | None
     doctor: tuple[Finding, ...] | None
