@@ -31,7 +31,6 @@ SEEN = Basis(BasisKind.SEEN, is_certain=True)
 """corotui has read the broken thing itself, and the sentence says no more than what was read."""
 REPORTED = Basis(BasisKind.REPORTED, is_certain=True)
 """The program that decides the matter has said so, as crm_mon does for a failed start."""
-UNAUDITED = Basis(BasisKind.SEEN, is_certain=True)
 
 
 def inferred(test: str) -> Basis:
@@ -48,7 +47,3 @@ def _uncertain(kind: BasisKind, test: str) -> Basis:
     if not test:
         raise ValueError("a finding that is not certain needs a test")
     return Basis(kind, is_certain=False, test=test)
-
-
-def unaudited(is_certain: bool) -> Basis:
-    return UNAUDITED if is_certain else inferred("Run `corotui doctor` again.")

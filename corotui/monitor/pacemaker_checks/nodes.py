@@ -315,7 +315,7 @@ def _confirmation(state: Pacemaker, node: PacemakerNode) -> Remedy:
 def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_ssh: bool) -> Finding:
     held = [resource.name for resource in state.service_resources if node.name in resource.nodes]
     attempts = [failure for failure in state.open_fence_failures if failure.resource == node.name]
-    is_disabled = not state.fences and state.watchdog_fencing is not None  # a pasted status does not show the option
+    is_disabled = state.is_known_unfenced
     remedies: tuple[Remedy, ...] = (_confirmation(state, node),)
     if node.host_resource:
         why = f"Pacemaker fences this guest node by restarting {node.host_resource}."

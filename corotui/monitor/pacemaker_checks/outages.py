@@ -216,7 +216,7 @@ def _consequences(view: PacemakerView, root: Resource, obstacles: Sequence[Obsta
         if root.blocked and root.unconfirmed_on:
             yield f"Pacemaker does not know whether it is running on {format_list(root.unconfirmed_on, most=4)}."
     elif root.blocked and "stop" in tasks:
-        fencing = "" if view.state.fences else " and fencing is disabled"
+        fencing = " and fencing is disabled" if view.state.is_known_unfenced else ""
         yield f"The resource may still be active{fencing}, so Pacemaker does not start it on another node."
     elif tasks and not root.nodes and not view.will_start(root):
         yield _describe_retry(view, root)

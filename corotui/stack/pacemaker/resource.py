@@ -113,7 +113,7 @@ class Resource:
 
     @property
     def serving(self) -> tuple[str, ...]:
-        """The nodes with an instance that clients can use. Pacemaker can list a failed instance as promoted."""
+        """The nodes with a working instance in the role for clients. Pacemaker can list a failed instance as promoted."""
         return tuple(node for node in self.working if node in self.promoted or not self.needs_promotion)
 
     @property
@@ -123,7 +123,7 @@ class Resource:
 
     @property
     def is_serving(self) -> bool:
-        """True if clients can use the resource: enough instances work, and one is promoted if it should be."""
+        """True if, in Pacemaker's view, enough instances work, and one is promoted if it should be."""
         return not self.is_stranded and len(self.working) >= self.min_instances and bool(self.serving)
 
     @property

@@ -1,4 +1,4 @@
-"""Services: what clients use, and whether they can. Pure.
+"""Services: what clients use, and whether Pacemaker provides it. Pure.
 
 A service is a primitive, a group, a clone or a bundle, together with the addresses that lead to it. The resources
 inside a guest or remote node are services of their own. `service_names.py` assigns the resources to their services.
@@ -19,7 +19,7 @@ _CONTAINER_AGENTS = (":docker", ":podman", ":rkt")
 
 
 class ServiceState(StrEnum):
-    """Whether clients can use a service, from worst to best. The values appear in JSON and in metrics."""
+    """The state of a service, from worst to best. The values appear in JSON and in metrics."""
 
     DOWN = "down"
     UNKNOWN = "unknown"

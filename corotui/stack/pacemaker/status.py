@@ -205,6 +205,11 @@ class Pacemaker:
         return self.standing in (PacemakerStatus.UNKNOWN, PacemakerStatus.STARTING) or self.cib_problem is not None
 
     @property
+    def is_known_unfenced(self) -> bool:
+        """True if the CIB shows that fencing is disabled. A pasted status does not show the option."""
+        return not self.fences and self.watchdog_fencing is not None
+
+    @property
     def may_run_resources(self) -> bool:
         """True unless the partition waits for quorum."""
         return self.quorate or self.no_quorum_policy == "ignore"

@@ -120,6 +120,8 @@ def _is_observed(finding: Document, truth: Truth) -> bool:
             return any(not node.boot for node in nodes)
         case "daemon-stopped":
             return any(not node.runs_corosync for node in nodes)
+        case "service-probe-failed":
+            return truth.is_served is False
         case "pacemaker-stopped":
             return any(not node.runs_pacemaker for node in nodes)
     return finding["code"] in _NEEDS_BROKEN_RING and not truth.is_ring_complete

@@ -165,7 +165,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         f"{describe(region)[0]}. {local_cause}",
         node=region.node,
         place="-".join(pairs[0]) if len(pairs) == 1 else f"UDP {port}",
-        why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
+        why=why,
         evidence=evidence,
         remedies=(remedy,),
         basis=_capture_test(cells[0], port),  # the counters prove the loss, but not where it happens

@@ -259,6 +259,6 @@ def allow_udp(context: DiagnosisContext, ports: Sequence[int]) -> Remedy:
     return Remedy(
         title=f"allow UDP {port} between the nodes",
         privileged=False,
-        manual=f"Allow UDP {port} in both directions between all nodes. Check the cloud security group{named}, which "
-        "must list itself as a source, the network ACL, and any switches and routers between the nodes.",
+        manual=f"Allow UDP {port} in both directions. Check the cloud security group{named}, which must list itself "
+        "as a source, the network ACL, switches and routers.",
     )
