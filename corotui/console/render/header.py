@@ -228,4 +228,6 @@ def _describe_setup(state: WorkflowState) -> StyledLine:
         return StyledLine(mark("old"), "no node has responded yet")
     if not ring.any_reachable:
         return StyledLine(mark("old"), "no node is responding")
+    if not any(node.running for node in ring.nodes):  # the cluster may have run before
+        return StyledLine("corosync is not running")
     return StyledLine("not formed yet")

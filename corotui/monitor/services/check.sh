@@ -59,9 +59,18 @@ supervise() {
     processes=$(descendants "$runner")
     kill -s KILL "$runner"
     # On SIGINT, psql and mariadb cancel their statement. If they were only killed, it would keep its connection.
+    # Processes without children come first, because su terminates its child on SIGINT.
+    parents=" "
+    for pid in $processes; do
+        read_stat "$pid" && parents="$parents$parent "
+    done
+    for pid in $processes; do
+        case $parents in *" $pid "*) ;; *) kill -s INT "$pid" ;; esac
+    done
+    sleep 0.7
     # shellcheck disable=SC2086
     kill -s INT $processes
-    sleep 1
+    sleep 0.3
     for pid in $processes; do
         kill -s KILL -- "-$pid"
         kill -s KILL "$pid"
