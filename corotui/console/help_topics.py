@@ -91,7 +91,8 @@ TOPICS = (
         "Overview",
         about="Shows the worst problems, the nodes with their links, each service on each node, and the latest events. "
         'With Pacemaker, the number after "primary" or "standby" is the promotion score, and "2×" is a fail count.',
-        why="A service can be up although no other node could take it over. The overview shows both.",
+        why="A service can be up although no other node could take it over. The overview shows both. Only a check, "
+        "which H adds, tests whether clients can use it.",
         commands=("corotui status", "corotui watch", "corotui reboot"),
         node_commands=("crm_mon -1Afr", "corosync-quorumtool", "ha-manager status"),
     ),

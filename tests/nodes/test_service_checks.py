@@ -12,7 +12,7 @@ from tests.support.nodes.cli_runner import corotui, document
 from tests.support.nodes.postgresql import Database, wait_until
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import inside
-from tests.support.nodes.served_workloads import CHECKS, FAULTS, PACKAGES, set_up_script
+from tests.support.nodes.served_workloads import CHECKS, FAULTS, PACKAGES, STOP_SERVERS, set_up_script
 from tests.support.terminal import terminal
 
 pytestmark = pytest.mark.nodes
@@ -28,12 +28,12 @@ def outcomes(practice: PracticeCluster) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def site(possible: None) -> Iterator[Site]:
-    with shared_cluster("checks", Shape(nodes=2, postgresql=True)) as practice:
+    with shared_cluster("checks", Shape(nodes=2, postgresql=True), PACKAGES) as practice:
         assert corotui("apply", practice.directory, "--yes").returncode == 0
         database = Database(practice)
         wait_until(lambda: sorted(database.roles().values()) == ["primary", "standby"], "the primary")
         node = database.primary()
-        inside(practice, node, f"apt-get -q install -y --no-install-recommends {PACKAGES}", timeout=600)
+        inside(practice, database.standbys()[0], STOP_SERVERS)
         inside(practice, node, set_up_script(node))
         for service, check in CHECKS.items():
             Directory.open(practice.directory).write_check(service, check)

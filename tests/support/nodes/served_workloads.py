@@ -8,6 +8,7 @@ from corotui.monitor.services import check_examples
 
 PACKAGES = "mariadb-server redis-server haproxy"
 UNITS = {"shop": "mariadb", "cache": "redis-server", "front": "haproxy"}
+STOP_SERVERS = f"systemctl disable --now {' '.join(UNITS.values())}"
 CHECKS = {
     "pgsqld": check_examples.POSTGRESQL.check,
     "shop": check_examples.MARIADB.check,
@@ -44,7 +45,7 @@ def set_up_script(node: str) -> str:
         MARIADB_SETUP,
         f"echo '{_HAPROXY}' >>/etc/haproxy/haproxy.cfg",
         _START_BACKEND,
-        f"systemctl disable --now {' '.join(UNITS.values())}",
+        STOP_SERVERS,
     ]
     for name, unit in UNITS.items():
         monitor = f'<operations><op id="{name}-monitor" name="monitor" interval="10s" timeout="100s"/></operations>'
