@@ -197,8 +197,8 @@ class Examiner(Operations):
         else:
             approved = partial(is_approved, self.directory.path)
             results = await check_services(diagnosed_ring(context, ()), services, approved, shell)
-        first, *others = context.nodes
-        nodes = (replace(first, checks=results), *others)
+        holder = next((node for node in context.nodes if node.pacemaker), context.nodes[0])
+        nodes = tuple(replace(node, checks=results) if node is holder else node for node in context.nodes)
         case = replace(found.case, context=replace(context, nodes=nodes))
         return replace(found, findings=(*found.findings, *check_findings(results)), nodes=nodes, case=case)
 
