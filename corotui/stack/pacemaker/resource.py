@@ -113,7 +113,7 @@ class Resource:
 
     @property
     def serving(self) -> tuple[str, ...]:
-        """The nodes with a working instance in the role for clients. Pacemaker can list a failed instance as promoted."""
+        """The nodes with a working instance in the role for clients. A failed instance can be listed as promoted."""
         return tuple(node for node in self.working if node in self.promoted or not self.needs_promotion)
 
     @property
