@@ -253,7 +253,7 @@ def test_failure_is_one_event_until_the_check_passes() -> None:
     events = [event for at, name in enumerate(outcomes) for event in tracker.update(having(CheckOutcome(name)), at)]
     assert [(event.kind, event.at) for event in events] == [(EventKind.CHECK_FAILED, 1), (EventKind.CHECK_RESTORED, 5)]
     assert (events[0].fields.error, events[1].fields.seconds) == ("ERROR 1290", 4)
-    assert all(map(Hook(("true",)).matches, events))
+    assert all(map(Hook(("true",), events=("the check of *",)).matches, events))
 
 
 async def first_result(watch: CheckWatch, ring: Ring) -> ServiceCheckResult:

@@ -17,7 +17,7 @@ HOOKS_EXAMPLE = """\
   [[hook]]
   # A local command. It receives JSON on standard input.
   command = ["/usr/local/bin/page", "--team", "db"]
-  # Event kinds (default: all but "diagnosed").
+  # Event kinds (default: all but "diagnosed" and "check-*").
   kinds = ["node-lost", "node-fenced", "quorum-lost", "quorum-regained"]
 
   [[hook]]

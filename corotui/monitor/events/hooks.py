@@ -31,7 +31,11 @@ from corotui.monitor.events.kinds import HISTORY_ONLY, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.ssh.fanout import wait_for_event
 
-_ON_REQUEST: Final = {EventKind.DIAGNOSED: "diagnos"}
+_ON_REQUEST: Final = {
+    EventKind.DIAGNOSED: "diagnos",
+    EventKind.CHECK_FAILED: "check",
+    EventKind.CHECK_RESTORED: "check",
+}
 """The kinds that are newer than 0.4.0, each with the part of its text by which a pattern can name it.
 
 A hook gets them only if it names them. Otherwise an upgrade would page people for events that they have not chosen.
