@@ -10,7 +10,7 @@ The part "setup" starts three bare nodes with two links, builds a cluster from s
 and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
 reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
 The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead. The part "diagnosis"
-blocks a firewall under the overview, and then breaks nft.
+blocks a firewall under the overview, and then breaks nft. The part "check" lets a check of PostgreSQL fail.
 All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
 shows example data.
 """
@@ -58,6 +58,7 @@ from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_direct
 from tests.support.nodes.release_archives import local_mirror, rows_below_default
 from tests.support.nodes.ring_faults import RingFault
 from tests.support.nodes.ring_setup import inside
+from tests.support.nodes.served_workloads import FAULTS
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -309,6 +310,21 @@ async def take_overview(camera: Camera, database: Database) -> None:
     await camera.take("ring-lost-a-node")
 
 
+async def take_check(camera: Camera, database: Database) -> None:
+    """Add the proposed check to a database, and then make the database read-only."""
+    await camera.until(lambda state: _troubles(state) == set())
+    await camera.press("down", "down", "down", "H")
+    await camera.begin("enter")
+    await camera.until(lambda _: "Passed" in camera.screen)
+    await camera.take("check-form")
+    await camera.press("enter")
+    await camera.until(lambda _: "Its check passes" in camera.screen)
+    await camera.press("up")  # any key removes the message about the saved check
+    output_of(database.practice, database.primary(), FAULTS["postgresql-read-only"].cause)
+    await camera.until(lambda _: "Next step" in camera.screen)
+    await camera.take("check-failed")
+
+
 async def take_emergency(camera: Camera, site: Site) -> None:
     """Take the doctor after the death of the primary, and the plan that declares it dead. Then run that plan."""
     await camera.until(lambda state: _troubles(state) is not None)
@@ -462,7 +478,8 @@ async def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
     parser.add_argument(
-        "--only", choices=("setup", "diagnosis", "fencing", "overview", "reboot", "timeline", "emergency", "list")
+        "--only",
+        choices=("setup", "diagnosis", "fencing", "overview", "check", "reboot", "timeline", "emergency", "list"),
     )
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
@@ -475,6 +492,8 @@ async def main() -> int:
         await run_fencing(arguments.folder)
     if arguments.only in (None, "overview"):
         await run_on_database(take_overview, arguments.folder, arguments.name)
+    if arguments.only in (None, "check"):
+        await run_on_database(take_check, arguments.folder, arguments.name)
     if arguments.only in (None, "reboot"):
         await run_on_database(take_reboot, arguments.folder, arguments.name)
     if arguments.only in (None, "timeline"):

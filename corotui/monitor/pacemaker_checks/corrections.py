@@ -131,11 +131,12 @@ def parameter_step(resource: str, names: Sequence[str]) -> str:
     """Return how to change the parameters whose values are in an error; empty if there are none."""
     if not names:
         return ""
-    change = command("crm_resource", "--resource", resource, "--set-parameter", names[0], "-v", "VALUE")
+    name = names[0] if len(names) == 1 else "NAME"
+    change = command("crm_resource", "--resource", resource, "--set-parameter", name, "-v", "VALUE")
     if len(names) == 1:
         return f'The error has the value of the parameter "{names[0]}". If that value is wrong, run `{change}`.'
     listed = format_list(names, most=3)
-    return f"The error has the values of the parameters {listed}. To correct one, run a command like `{change}`."
+    return f"The error has the values of the parameters {listed}. If one of them is wrong, run `{change}`."
 
 
 def _settings_hint(resource: Resource, failure: AgentAction) -> str:

@@ -186,8 +186,9 @@ def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bo
     nodes = [failure.node for failure in view.failures(resource)]
     is_manual = may_fail_again or is_delayed
     remedy = cleanup_remedy(view.state, resource, may_fail_again=is_manual, correction=found.steps, recorded_on=nodes)
-    if len(found.parameters) == 1 and not remedy.is_automatic:
-        return replace(remedy, title=f"check the parameter {found.parameters[0]} of {resource.name}")
+    if found.parameters and not remedy.is_automatic:
+        noun = "parameter" if len(found.parameters) == 1 else "parameters"
+        return replace(remedy, title=f"check the {noun} {format_list(found.parameters, most=3)} of {resource.name}")
     return remedy
 
 
