@@ -344,7 +344,11 @@ def pacemaker_problems(state: Pacemaker) -> list[HealthProblem]:
     for service in state.services:
         name = service.name
         if service.state is ServiceState.DOWN:
-            text = f"the address of {name} is not on its primary" if service.misplaced else f"{name} is down"
+            text = f"{name} is down"
+            if service.misplaced:
+                text = f"the address of {name} is not on its primary"
+            elif service.is_stuck:
+                text = f"{name} is stuck in Pacemaker"
             problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=text))
         elif service.state is ServiceState.UNKNOWN:
             problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"the state of {name} is unknown"))
@@ -485,7 +489,7 @@ def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
         name = resource.name
         is_twice = resource.is_active_twice or resource.is_split
         if is_twice and not (resource.is_fence_device or resource.is_implicit):
-            yield HealthProblem(HealthKind.ACTIVE_TWICE, name, text=f"{name} is running twice")
+            yield HealthProblem(HealthKind.ACTIVE_TWICE, name, text=f"Pacemaker reports {name} as running twice")
         for node, replica in resource.replicas.items():
             if replica.is_unanswered:
                 yield HealthProblem(HealthKind.REPLICATION_UNKNOWN, name, node, replica.describe(f"{name} on {node}"))

@@ -101,9 +101,7 @@ def render_service(
     has_notes: bool = True,
 ) -> list[Row]:
     """Return why a service runs where it does, and its operations."""
-    title = StyledLine(
-        state_mark(row.state), (row.name, "strong"), "  ", render_state(row.state), faint(f"  {row.kind}")
-    )
+    title = StyledLine(state_mark(row.state), (row.name, "strong"), "  ", render_state(row), faint(f"  {row.kind}"))
     head = [Row(title), *(render_notes(row, context) if has_notes else ())]
     if ring.pacemaker is None or row.kind is RowKind.GUEST:
         places = [Row(StyledLine(_INDENT, render_cell(cell), f" on {node}")) for node, cell in row.cells.items()]

@@ -63,7 +63,7 @@ _CELL_LOOKS: dict[InstanceState, tuple[str, str, StyleName]] = {
 }
 """The glyph, word and style of each state that is not an action in progress."""
 _CHECK_NOTES: dict[CheckOutcome, tuple[str, str, StyleName]] = {
-    CheckOutcome.PASSED: ("done", "Its check passes.", ""),
+    CheckOutcome.PASSED: ("done", "Its check passes on its node.", ""),
     CheckOutcome.FAILED: ("failed", "Its check fails.", "broken"),
     CheckOutcome.NOT_RUN: ("needs", "Its check could not run.", "needs"),
     CheckOutcome.NOT_APPROVED: ("needs", "Its check is not approved.", "needs"),
@@ -85,9 +85,9 @@ class GridItem(NamedTuple):
         return f"{self.resource} in {self.service}" if self.resource else self.service
 
 
-def render_state(state: ServiceState) -> StyledLine:
-    """Return the state of a service as a colored word."""
-    return StyledLine((state.value, _STATE_LOOKS[state][1]))
+def render_state(row: GridRow) -> StyledLine:
+    """Return the state of a row as a colored word."""
+    return StyledLine((row.state_word, _STATE_LOOKS[row.state][1]))
 
 
 def state_mark(state: ServiceState) -> StyledLine:
@@ -242,7 +242,7 @@ def _render_heading(layout: _Layout) -> StyledLine:
 
 
 def _render_row(label: StyledLine, row: GridRow, layout: _Layout) -> StyledLine:
-    columns = [label.pad(layout.name), render_state(row.state).pad(_STATE)]
+    columns = [label.pad(layout.name), render_state(row).pad(_STATE)]
     if layout.kind:
         columns.append(faint("" if row.kind is RowKind.PRIMITIVE else row.kind.value).pad(layout.kind))
     cells = [row.cells.get(name) for name in layout.nodes]

@@ -96,6 +96,19 @@ class GridRow:
     """The constraints that move and ban commands have left, by the resource, group or clone that they restrict."""
     check: CheckOutcome | None = None
     """The outcome of the service's check; None if it has none, or is not started."""
+    is_untested: bool = False
+    """True for a service that no check has shown to serve."""
+    is_stuck: bool = False
+    """True if it counts as down, but Pacemaker has left it as it is, so that it may still be serving."""
+
+    @property
+    def state_word(self) -> str:
+        """The state for the screen. "up" and "down" would say more than Pacemaker knows."""
+        if self.state is ServiceState.DOWN and self.is_stuck:
+            return "stuck"
+        if self.state is ServiceState.UP and self.is_untested:
+            return "untested"
+        return self.state.value
 
     @property
     def is_working_device(self) -> bool:
@@ -149,7 +162,7 @@ def _as_clients_see_it(row: GridRow, ring: Ring) -> GridRow:
         state = ServiceState.DOWN
     elif attempt is not None and attempt.is_outage:
         state = ServiceState.UNKNOWN
-    return replace(row, state=state, check=check)
+    return replace(row, state=state, check=check, is_untested=check is not CheckOutcome.PASSED)
 
 
 def _urgency(row: GridRow) -> tuple[bool, bool, int, bool]:
@@ -227,6 +240,7 @@ class _Grid:
             blocked_shutdowns=tuple(node for node, held in self._shutdowns.items() if names.intersection(held)),
             resource=main.name if has_own_cells else "",
             leftovers={name: tuple(self._leftovers[name]) for name in ids if name in self._leftovers},
+            is_stuck=service.is_stuck,
         )
 
     def device_row(self, device: Resource) -> GridRow:
@@ -238,7 +252,10 @@ class _Grid:
         state = resource_state(resource)
         if self._is_cut_off(resource) or (resource.elsewhere and not resource.is_serving):
             state = ServiceState.UNKNOWN
-        return GridRow(resource.name, RowKind.PRIMITIVE, state, self._cells(resource), resource=resource.name)
+        cells = self._cells(resource)
+        return GridRow(
+            resource.name, RowKind.PRIMITIVE, state, cells, resource=resource.name, is_stuck=resource.is_stuck
+        )
 
     def _service_state(self, service: PacemakerService) -> ServiceState:
         if service.main.elsewhere and not service.is_working:  # corotui does not know which side the clients reach

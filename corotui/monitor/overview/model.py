@@ -178,7 +178,7 @@ def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]
     kinds: dict[str, set[HealthKind]] = {}
     for problem in problems:
         kinds.setdefault(problem.subject, set()).add(problem.kind)
-    names: dict[HealthKind, list[str]] = {}
+    names: dict[tuple[HealthKind, str], list[str]] = {}
     for row in rows:
         subjects = (row.name, row.resource, *(part.name for part in row.parts))
         found = {kind for subject in subjects for kind in kinds.get(subject, ())}
@@ -187,5 +187,7 @@ def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]
         if any(cell.state is InstanceState.PROMOTED for cell in row.cells.values()):
             found.discard(HealthKind.NO_PRIMARY)  # only its address is down
         if found:
-            names.setdefault(min(found, key=lambda kind: kind.rank), []).append(row.name)
-    return [Trouble(kind, tuple(affected)) for kind, affected in names.items()]
+            worst = min(found, key=lambda kind: kind.rank)
+            is_stuck = row.is_stuck and worst in (HealthKind.NO_PRIMARY, HealthKind.SERVICE_DOWN)
+            names.setdefault((worst, "{names} {is} stuck in Pacemaker" if is_stuck else ""), []).append(row.name)
+    return [Trouble(kind, tuple(affected), text=template) for (kind, template), affected in names.items()]

@@ -18,7 +18,7 @@ _STATES = {
     HealthState.UNKNOWN: "not fully checked",
 }
 _SENTENCES = {
-    HealthKind.ACTIVE_TWICE: "{names} {is} running twice",
+    HealthKind.ACTIVE_TWICE: "{names} {is} reported as running twice",
     HealthKind.NO_PRIMARY: "{names} {has} no primary",
     HealthKind.SERVICE_DOWN: "{names} {is} down",
     HealthKind.WRITES_BLOCKED: "writes to {names} hang",

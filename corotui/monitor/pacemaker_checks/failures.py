@@ -121,21 +121,34 @@ def has_error(view: PacemakerView, resource: Resource, failure: AgentAction) -> 
 
 
 def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction) -> str:
-    """Return the most specific known reason for a failure; empty if a timeout is all that is known."""
+    """Return what is known about a failure; empty if that is only a timeout.
+
+    An agent can be wrong, and a line of the log can be about something else, so both are quoted as what they are.
+    """
     stated = stated_reason(failure)
     if lacks_agent(resource, failure):
         return f"Pacemaker could not find or run the agent {resource.agent}"
     if unit := blocking_unit(view, resource, failure.node):
         return unit_problem(unit)
     logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
-    parts = [stated, *(text for text in logged[:1] if not stated or stated not in text)]
-    reason = "; ".join(part.rstrip(". ") for part in parts if part)
-    if reason or failure.timed_out or view.depth is Depth.STATUS:
-        return excerpt(reason, _MAX_REASON)
+    parts = [_quoted(stated)] if stated else []
+    if logged and not (stated and stated in logged[0]):
+        parts.append(as_logged(logged[0], _MAX_REASON - min(len(stated), _MAX_REASON // 2)))
+    if parts or failure.timed_out or view.depth is Depth.STATUS:
+        return "; ".join(parts)
     known = {int(code): f'the agent returned "{name}"' for code, name in _RESULTS.items()}
     returned = f"the agent returned {failure.exit_code}"
     has_log = view.depth is Depth.SCHEDULER
     return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)
+
+
+def _quoted(text: str, limit: int = _MAX_REASON) -> str:
+    return f'"{excerpt(text.rstrip(". "), limit)}"'
+
+
+def as_logged(line: str, limit: int = _MAX_REASON) -> str:
+    """Return a line of a log as a quotation, for the parentheses of a headline."""
+    return f"logged: {_quoted(line, limit)}"
 
 
 def named_paths(messages: Sequence[str]) -> list[str]:
@@ -182,7 +195,7 @@ def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence
         reason = f": {failure.reason}" if failure.reason else ""
         if view.depth is not Depth.STATUS:
             yield Evidence(f"{resource.name} {failure.task} returned {failure.exit_code}{reason}", failure.node, "CIB")
-        elif failure.reason != failure_reason(view, resource, failure):
+        elif not stated_reason(failure) or len(failure.reason) > _MAX_REASON:
             yield Evidence(f"{failure.task} failed{reason}", failure.node, "crm_mon")
     parameters = " ".join(f"{name}={value}" for name, value in view.config(resource).parameters.items())
     if failures and parameters:

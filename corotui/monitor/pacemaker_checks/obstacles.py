@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.pacemaker_checks.failures import failure_reason, failure_verb, logged_messages
+from corotui.monitor.pacemaker_checks.failures import as_logged, failure_reason, failure_verb, logged_messages
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.pacemaker.agents import PING_AGENTS, connectivity_attribute
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
@@ -120,7 +120,7 @@ def promotion_obstacles(view: PacemakerView, resource: Resource, node: str) -> l
         found.append(Obstacle(ObstacleKind.REPLICATION, node, resource.name, replica.describe("the instance")))
     elif detail := _promotion_score_problem(view, resource, node, has_other_reason=bool(found)):
         if messages := logged_messages(view, resource, node):
-            detail = f"{detail} ({messages[0].rstrip('.')})"
+            detail = f"{detail} ({as_logged(messages[0])})"
         found.append(Obstacle(ObstacleKind.NO_PROMOTION_SCORE, node, resource.name, detail))
     return sorted(found, key=lambda obstacle: obstacle.kind)
 

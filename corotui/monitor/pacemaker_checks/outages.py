@@ -21,6 +21,7 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
 from corotui.monitor.pacemaker_checks.reasons import Explanation, explain, explain_after_cleanup, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
+from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import is_connection
@@ -244,7 +245,7 @@ def _describe_retry(view: PacemakerView, resource: Resource) -> str:
 def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:
     root = outage.explanation.root
     if outage.kind is ObstacleKind.DISABLED:
-        if any(name != root.name for name in outage.names):
+        if _stops_other_services(outage):
             return Severity.ERROR
         return Severity.WARNING if root.nodes else Severity.INFO
     if outage.kind is ObstacleKind.TICKET:
@@ -255,6 +256,16 @@ def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:
     if is_scheduled or root.is_off_schedule or outage.kind is ObstacleKind.ABOUT_TO_START:
         return Severity.INFO
     return Severity.ERROR
+
+
+def _stops_other_services(outage: ServiceOutage) -> bool:
+    """True if a disabled resource keeps more than its own address down, which the operator may not have expected."""
+    root = outage.explanation.root
+    for resource in outage.resources:
+        is_own_address = resource.service == root.service and traits_of(resource.agent).is_address
+        if resource.name != root.name and not resource.is_off and not is_own_address:
+            return True
+    return False
 
 
 def is_active_twice(view: PacemakerView, resource: Resource) -> bool:

@@ -7,7 +7,13 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_age, format_list
-from corotui.monitor.pacemaker_checks.failures import blocking_unit, failure_verb, logged_messages, unit_problem
+from corotui.monitor.pacemaker_checks.failures import (
+    as_logged,
+    blocking_unit,
+    failure_verb,
+    logged_messages,
+    unit_problem,
+)
 from corotui.monitor.pacemaker_checks.obstacles import (
     Obstacle,
     ObstacleKind,
@@ -255,9 +261,9 @@ def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
     messages = []
     for member in view.members(action.resource):
         unit = blocking_unit(view, member, action.node)
-        messages += [unit_problem(unit)] if unit else logged_messages(view, member, action.node)
+        messages += [unit_problem(unit)] if unit else map(as_logged, logged_messages(view, member, action.node))
     duration = f" after {format_age(age)}" if action.at else ""
-    detail = duration + (f" ({messages[0].rstrip('.')})" if messages else "")
+    detail = duration + (f" ({messages[0]})" if messages else "")
     subject = f"the {action.task} of {action.resource}"
     return Obstacle(ObstacleKind.ACTION_IN_PROGRESS, action.node, subject, detail, action=action)
 

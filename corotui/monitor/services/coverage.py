@@ -29,8 +29,8 @@ def describe_coverage(ring: Ring) -> str:
 
 def _describe_passing(names: Sequence[str]) -> str:
     if len(names) > 1:
-        return f"The checks of {format_list(names, most=_MAX_NAMES)} pass."
-    return f"The check of {names[0]} passes." if names else ""
+        return f"The checks of {format_list(names, most=_MAX_NAMES)} pass on their nodes."
+    return f"The check of {names[0]} passes on its node." if names else ""
 
 
 def describe_untested_clients(ring: Ring) -> str:

@@ -113,7 +113,9 @@ async def _doubt(probe: ClientProbe, witnesses: Sequence[str], shell: OpenShell)
     checks = (port_check.is_open_for_node(shell, node, probe.host, probe.port) for node in witnesses)
     answers = dict(zip(witnesses, await asyncio.gather(*checks), strict=True))
     if reaching := [node for node, answer in answers.items() if answer is True]:
-        return f"The port is open for {format_list(reaching)}."
+        closed = [node for node, answer in answers.items() if answer is False]
+        but = f", but not for {format_list(closed)}" if closed else ""
+        return f"The port is open for {format_list(reaching)}{but}."
     for node, answer in answers.items():
         if isinstance(answer, Unread):
             return f"{node} could not check the port ({answer.reason.rstrip('.')})."

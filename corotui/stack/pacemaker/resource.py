@@ -153,6 +153,11 @@ class Resource:
         return len(self.nodes) > 1 and not (self.is_clone or self.orphaned or is_migrating)
 
     @property
+    def is_stuck(self) -> bool:
+        """True if Pacemaker neither counts on the resource nor stops it. Only its agent may be broken."""
+        return bool(self.nodes) and (self.blocked or (self.failed and not self.managed))
+
+    @property
     def is_split(self) -> bool:
         """True if this partition and another one both provide the resource."""
         return bool(self.elsewhere) and any(node not in self.elsewhere for node in self.serving)

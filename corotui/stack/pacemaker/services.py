@@ -54,10 +54,10 @@ class PacemakerService:
         return self.state in (ServiceState.UP, ServiceState.DEGRADED)
 
     @property
-    def may_still_run(self) -> bool:
-        """True if Pacemaker has left the failed resources as they are. Clients may not have noticed anything."""
-        failed = [resource for resource in self.resources if resource_state(resource) is ServiceState.DOWN]
-        return bool(failed) and all(resource.blocked and resource.nodes for resource in failed)
+    def is_stuck(self) -> bool:
+        """True if the service counts as down only because of stuck resources, so that it may still be serving."""
+        down = [resource for resource in self.resources if resource_state(resource) is ServiceState.DOWN]
+        return bool(down) and all(resource.is_stuck for resource in down)
 
     @property
     def lacks_primary(self) -> bool:

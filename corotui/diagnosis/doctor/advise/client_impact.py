@@ -26,7 +26,7 @@ _DOUBTS = (
 def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outage: bool) -> str:
     """Return one sentence, or "" if the outage or the problem's own finding has the answer."""
     if health.has(HealthKind.ACTIVE_TWICE):
-        return "Clients can reach either copy, so their data can diverge."
+        return "If two copies are running, clients can reach either, and their data can diverge."
     if has_outage or health.has(*_EVIDENT):
         return ""
     if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:

@@ -18,6 +18,7 @@ from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.monitor.pacemaker_checks.codes import RUNS_TWICE
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.pacemaker_checks.nodes import partition_stop
+from corotui.monitor.pacemaker_checks.running import services_of
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
@@ -149,5 +150,6 @@ def with_address_owner(context: DiagnosisContext, finding: Finding) -> Finding:
             why="The nodes answer for the same address, so clients can reach the wrong node.",
             remedies=tuple(Remedy(f"remove {finding.place} from {node}", node, manual=manual) for node in others),
             about=(Subject(Part.RESOURCE),),
+            breaks=(*finding.breaks, *services_of(view, [resource.name])),
         )
     return finding
