@@ -90,7 +90,7 @@ class FailureKind(StrEnum):
 
 
 _CLAUSES = {
-    FailureKind.MISSING: "is not installed",
+    FailureKind.MISSING: "is missing or cannot start",  # the loader also exits with 127 if a library is missing
     FailureKind.FAILED: "failed",
     FailureKind.TIMED_OUT: "timed out",
     FailureKind.SILENT: "printed nothing",

@@ -88,7 +88,7 @@ class UnaskedDiagnosis(Operations):
         if not self._is_undisturbed(ring):
             if self._task is not None:
                 self._task.cancel()
-        elif self._task is None and self._is_due(symptoms):
+        elif self._task is None and self._is_due(symptoms, ring):
             self._task = asyncio.create_task(self._try_diagnosis(symptoms))
         return events
 
@@ -98,12 +98,12 @@ class UnaskedDiagnosis(Operations):
             return False
         return ring.any_reachable and not any(view.is_connecting for view in ring.nodes)
 
-    def _is_due(self, symptoms: Symptoms) -> bool:
+    def _is_due(self, symptoms: Symptoms, ring: Ring) -> bool:
         diagnosed, ended_at = self._tried
-        if symptoms != diagnosed:
+        diagnosis = self.state.diagnosis
+        if symptoms != diagnosed or (diagnosis is not None and diagnosis.has_missed_node(ring)):
             return self._schedule.start_for_change(symptoms, time.monotonic())
         # The doctor sees faults that the monitor does not, so only another diagnosis can tell that they are over.
-        diagnosis = self.state.diagnosis
         has_fault = bool(symptoms) or (diagnosis is not None and bool(diagnosis.problems))
         return has_fault and self._schedule.start_refresh(time.monotonic() - ended_at)
 

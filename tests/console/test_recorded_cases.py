@@ -46,7 +46,7 @@ def test_doctor_prints_one_problem_on_twelve_lines_with_its_true_impact(group: i
         case = load_case(path)
         text = re.sub(r"/\S*corotui-tests-case-\w+", "db", case.replay("doctor").stdout)
         if case.before.is_served is False and case.after.is_served is False:
-            assert not re.search("still running|[Nn]o client", text), text
+            assert not re.search("still running|as started|[Nn]o client", text), text
         assert not re.search(r"(?m)^ +\w+ # (nft|for|\[) ", text), text
         if len(re.findall(r", (?:certain|likely)\]", text)) == 1:
             assert sum(len(wrap_prose(line, 80)) for line in text.splitlines()) <= 12, f"{path.name}\n{text}"

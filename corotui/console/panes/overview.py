@@ -220,9 +220,11 @@ class OverviewPane(ClusterPane):
 
     def update_content(self) -> None:
         """Render the grid, and give the remaining lines to the events."""
+        was_at_top = self.row_list.scroll_offset.y == 0
         super().update_content()
         self._update_below()
-        if self._has_new_outage:
+        # If a cause pushes the selected row off the screen, the cause matters more.
+        if self._has_new_outage or (was_at_top and self._has_causes):
             self.row_list.show_from(0)
 
     def _update_below(self) -> None:

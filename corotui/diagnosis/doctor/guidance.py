@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from math import inf
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
@@ -156,8 +157,13 @@ class Diagnosis:
     gaps: tuple[QueryGap, ...] = ()
 
     def is_about(self, ring: Ring) -> bool:
-        """True if the cluster has the symptoms with which the diagnosis began."""
-        return self.symptoms == symptoms_of(ring)
+        """True if the cluster has the symptoms with which the diagnosis began, and nothing contradicts it."""
+        return self.symptoms == symptoms_of(ring) and not self.has_missed_node(ring)
+
+    def has_missed_node(self, ring: Ring) -> bool:
+        """True if a node that the diagnosis could not reach has answered the monitor since."""
+        missed = {node.name: node.view.taken_at for node in self.evidence if not (node.reachable or node.is_pending)}
+        return any(view.reachable and view.taken_at > missed.get(view.name, inf) for view in ring.nodes)
 
     def lasting_causes(self, ring: Ring) -> list[Finding]:
         """Return the problems that say more than the monitor does, and whose nodes still have a symptom."""

@@ -199,7 +199,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             Severity.WARNING,
             MAINTENANCE,
             "The whole cluster is in maintenance mode.",
-            why="Resources keep running but are unmanaged, so failed resources are not restarted or moved.",
+            why="Pacemaker leaves the resources as they are, so a failed resource is not restarted or moved.",
             evidence=_origin(state, "maintenance-mode"),
             remedies=(remedy,),
             basis=REPORTED,

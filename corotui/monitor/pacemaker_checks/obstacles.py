@@ -107,11 +107,15 @@ def start_obstacles(view: PacemakerView, resource: Resource, node: PacemakerNode
         *_colocations(view, resource, node.name, promoted=False),
         *_replicas(view, resource, node.name),
     ]
-    return sorted(found, key=lambda obstacle: obstacle.kind)
+    # The first obstacle gets the fix. The end of a ban is no fix if the node could not take the resource anyway.
+    is_unfit = any(item.kind in (ObstacleKind.HEALTH, ObstacleKind.CAPACITY) for item in found)
+    return sorted(found, key=lambda item: (is_unfit and item.kind is ObstacleKind.LEFTOVER_BAN, item.kind))
 
 
 def promotion_obstacles(view: PacemakerView, resource: Resource, node: str) -> list[Obstacle]:
     """Return everything that keeps a running instance from being promoted, the most likely cause first."""
+    if node not in view.state.online_names:  # Pacemaker has erased the node's attributes, and so its score
+        return [Obstacle(ObstacleKind.OFFLINE, node)]
     found = [*_bans(view, resource, node, promoted=True), *_colocations(view, resource, node, promoted=True)]
     failures = (failure for failure in view.failures(resource) if failure.node == node and failure.task == "promote")
     found += [failure_obstacle(view, resource, failure) for failure in failures]

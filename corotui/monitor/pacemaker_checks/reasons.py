@@ -258,7 +258,7 @@ def action_obstacle(view: PacemakerView, action: AgentAction) -> Obstacle:
     age = view.age(action)
     if age < SLOW_ACTION:
         return Obstacle(ObstacleKind.ABOUT_TO_START, subject="promoted" if action.task == "promote" else "started")
-    messages = []
+    messages: list[str] = []
     for member in view.members(action.resource):
         unit = blocking_unit(view, member, action.node)
         messages += [unit_problem(unit)] if unit else map(as_logged, logged_messages(view, member, action.node))

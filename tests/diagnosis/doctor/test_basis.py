@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from corotui.cli.output import finding_lines
 from corotui.cluster.basis import REPORTED, SEEN, inferred, second_hand
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Remedy, Severity, headline_of
-from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.collect.network_state import outgoing_interfaces
+from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.pacemaker.resource_config import ResourceConfig
+from tests.support import console_states
 
 TEST = "Run `ping -c 3 10.0.0.1` on node2."
 FIX = Remedy("open the port", "node2", ("nft flush ruleset",))
@@ -94,3 +100,21 @@ def test_error_during_a_requested_stop_is_no_cause_in_either_order_of_the_journa
         "2026-12-26T18:00:17.000+0000 node1 systemd[1]: pacemaker.service: Deactivated successfully.",
     ]
     assert bool(daemon_errors(lines, "pacemaker")) == has_error
+
+
+def test_neighbor_entry_is_no_route():
+    output = (
+        "10.0.1.1 dev eth0 lladdr 02:00:00:00:00:01 STALE\n"
+        "RTNETLINK answers: Invalid argument\n"
+        "10.0.1.2 from 10.0.1.3 dev eth1 uid 0 \n"
+    )
+    assert outgoing_interfaces(output) == {"10.0.1.2": "eth1"}
+
+
+@pytest.mark.parametrize(("answered_after", "is_current"), [(-5, True), (5, False)])
+def test_diagnosis_is_outdated_when_a_node_that_it_could_not_reach_answers(answered_after, is_current):
+    ring = console_states.ring(healthy=False).ring
+    view = ring.nodes[0]
+    missed = replace(view, reachable=False, taken_at=view.taken_at - answered_after)
+    diagnosis = Diagnosis(0.0, symptoms_of(ring), evidence=(NodeEvidence(view.name, missed, error="closed"),))
+    assert diagnosis.is_about(ring) == is_current

@@ -535,8 +535,8 @@ async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_h
     health = Health(())
     impact = partial(describe_impact, health=health, has_pacemaker=True, has_outage=False)
     silent = tuple(replace(view, reachable=view.name != primary) for view in ring.nodes)
-    assert "still running" in impact(ring)
-    assert "still running" not in impact(replace(ring, nodes=silent))
+    assert "as started" in impact(ring)
+    assert "as started" not in impact(replace(ring, nodes=silent))
 
 
 async def test_primary_without_a_standby_is_not_just_called_running(scene: Scene) -> None:

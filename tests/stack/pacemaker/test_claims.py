@@ -8,7 +8,7 @@ from corotui.cluster.finding import Severity
 from corotui.monitor.health import HealthKind, pacemaker_problems
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.stack.pacemaker.services import ServiceState
-from tests.support.cibs import NODES, Tools, ban, cib, element, examine, primitive, with_result
+from tests.support.cibs import DUMMY, NODES, Tools, ban, cib, element, examine, pairs, primitive, with_result
 
 pytestmark = pytest.mark.root
 
@@ -81,3 +81,26 @@ async def test_schedule_of_one_node_does_not_hide_an_outage_on_the_others(tools:
     rule = banned_if(ALL_DAY, on_node1).replace('boolean-op="or"', 'boolean-op="and"')
     diagnosis = await examine(tools, tools.started(cib(primitive("job"), rule + ban("job", "node3"), standby="node2")))
     assert diagnosis.services == {"job": ServiceState.DOWN}
+
+
+async def test_blocked_service_is_stuck_and_not_called_down(tools: Tools) -> None:
+    text = tools.started(cib(primitive("db", inner=BLOCKING_STOP), ban("db", *NODES[1:])))
+    (service,) = (await tools.load(with_result(text, "db", "node1", "stop", 5))).state.services
+    assert (service.state, service.is_stuck) == (ServiceState.DOWN, True)
+
+
+@pytest.mark.parametrize(("agent", "severity"), [("ocf:heartbeat:IPaddr2", Severity.INFO), (DUMMY, Severity.ERROR)])
+async def test_disabled_service_is_an_error_only_if_another_service_needs_it(
+    tools: Tools, agent: str, severity: Severity
+) -> None:
+    resources = primitive("db", target_role="Stopped") + primitive("front", agent)
+    together = element("rsc_colocation", rsc="front", with_rsc="db", score="INFINITY")
+    diagnosis = await examine(tools, tools.started(cib(resources, together)))
+    assert diagnosis.findings == [(severity, "resource-disabled", "db")]
+
+
+async def test_ban_is_not_the_cause_on_a_node_that_is_too_small_anyway(tools: Tools) -> None:
+    large = primitive("db", inner=pairs("utilization", {"memory": 4096}))
+    leftover = '<rsc_location id="cli-ban-db-on-node3" rsc="db" node="node3" score="-INFINITY"/>'
+    text = cib(large, leftover, option_sets=pairs("cluster_property_set", {"placement-strategy": "utilization"}))
+    assert (await examine(tools, tools.started(text))).causes == {"db": ("db", {ObstacleKind.CAPACITY})}

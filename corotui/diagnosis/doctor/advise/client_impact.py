@@ -8,8 +8,9 @@ from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import Health, HealthKind
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import OverviewNode, overview_nodes
+from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
 from corotui.monitor.services.check_result import failing_services
-from corotui.monitor.services.coverage import HOW_TO_ADD, describe_coverage, untested_services
+from corotui.monitor.services.coverage import HOW_TO_ADD, describe_coverage, passing_services, untested_services
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
@@ -69,16 +70,29 @@ def _describe_services(ring: Ring) -> str:
     silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
+    if unwatched := _unwatched(ring, wanted):
+        return f"Pacemaker does not monitor {format_list(unwatched, most=_MAX_NAMES)} now. {_UNKNOWN}"
     return f"{_describe_running(wanted)} {describe_coverage(ring)}".strip()
+
+
+def _unwatched(ring: Ring, services: Sequence[PacemakerService]) -> list[str]:
+    """Return the services for which "started" is only the last state that Pacemaker has seen."""
+    assert ring.pacemaker is not None
+    names = []
+    for service in services:
+        is_tested = service.name in passing_services(ring)
+        if not is_tested and any(is_unwatched(resource, ring.pacemaker) for resource in service.resources):
+            names.append(service.name)
+    return names
 
 
 def _describe_running(wanted: Sequence[PacemakerService]) -> str:
     # Commits that wait for a lost standby are noticed only after some seconds.
     if alone := [service.name for service in wanted if service.main.needs_promotion and not service.main.nodes[1:]]:
-        return f"The services are running, but there is no standby of {format_list(alone, most=_MAX_NAMES)}."
+        return f"The services are started, but there is no standby of {format_list(alone, most=_MAX_NAMES)}."
     if len(wanted) > _MAX_NAMES:
-        return f"All {len(wanted)} services are still running."
-    return f"{format_list([service.name for service in wanted])} {'is' if len(wanted) == 1 else 'are'} still running."
+        return f"Pacemaker reports all {len(wanted)} services as started."
+    return f"Pacemaker reports {format_list([service.name for service in wanted])} as started."
 
 
 def _is_cut_off(node: OverviewNode) -> bool:

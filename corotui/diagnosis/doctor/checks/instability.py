@@ -120,7 +120,8 @@ def _has_flapping_interface(node: NodeEvidence) -> bool:
 def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
     place = describe_links(link)
     names = [node.name for node in context.nodes]
-    pairs = [(one, other) for one in names for other in names if one < other and set(link.nodes) <= {one, other}]
+    running = [node.name for node in context.nodes if not node.is_down]  # a stopped daemon has no links that could fail
+    pairs = [(one, other) for one in running for other in running if one < other and set(link.nodes) <= {one, other}]
     severity = Severity.INFO
     if link.is_ongoing:
         is_apart = any(are_disconnected(context, *pair) for pair in pairs)

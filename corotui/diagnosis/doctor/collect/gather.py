@@ -26,7 +26,7 @@ from corotui.diagnosis.doctor.collect.evidence import ConfTest, NodeEvidence, re
 from corotui.diagnosis.doctor.collect.injected_fault import FAULT_SECTION, parse_injected_fault, without_test_rules
 from corotui.diagnosis.doctor.collect.listeners import LISTENERS_SECTION, parse_listeners
 from corotui.diagnosis.doctor.collect.loaded_files import LOADED_SECTION, parse_loaded_files
-from corotui.diagnosis.doctor.collect.network_state import NETWORK_SECTIONS, parse_network_state
+from corotui.diagnosis.doctor.collect.network_state import NETWORK_SECTIONS, outgoing_interfaces, parse_network_state
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
@@ -267,7 +267,7 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         directories=directories(section("directories")),
         counters=knet_counters(report.stats),
         routes=refused_routes(routes, addresses),
-        ways=match_lines(_ROUTE, routes),
+        ways=outgoing_interfaces(routes),
         neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in addresses},
         queues=queues(section("queues")),
         filtered=tuple(_FILTERED.findall(section("queues").text)),
@@ -504,7 +504,6 @@ _QUEUE = regex(
 )
 _AWAITED = regex(r"([!-~]{1,255}) (-?[0-9]{1,10})")
 _FILTERED = regex(r"^qdisc (?:ingress|clsact) \S+ dev (\S{1,15})", re.MULTILINE)
-_ROUTE = regex(r"(?:local |broadcast )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
 
 
 def log_lines(section: OutputSection) -> tuple[str, ...]:

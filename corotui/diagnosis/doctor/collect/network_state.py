@@ -117,9 +117,8 @@ def parse_network_state(sections: Mapping[str, OutputSection], routes: str) -> N
     for match in filter(None, map(_SETTING.fullmatch, bounded_lines(kernel, _MAX_LINES))):
         settings.setdefault(match[2], {})[match[1]] = match[3]
     lines = [line.strip() for line in bounded_lines(routes, _MAX_LINES)]
-    found = [match for match in map(_ROUTE.fullmatch, lines) if match and _is_route(match[3])]
     neighbors = {match[1]: match[2] for match in map(_NEIGHBOR.fullmatch, lines) if match}
-    results = {match[2]: _route(match[1], match[3]) for match in found}
+    results = {match[2]: _route(match[1], match[3]) for match in _route_lines(routes)}
     used = {*results, *(route.gateway for route in results.values())}
     neighbors = {ip: state for ip, state in neighbors.items() if ip in used}
     rules = [match[1] for match in map(_RULE.fullmatch, lines) if match and match[1] not in _DEFAULT_RULES]
@@ -147,6 +146,16 @@ def parse_network_state(sections: Mapping[str, OutputSection], routes: str) -> N
         tracked_connections=int(conntrack.get("count", 0)),
         max_tracked_connections=int(conntrack.get("max", 0)),
     )
+
+
+def outgoing_interfaces(routes: str) -> dict[str, str]:
+    """Return the interface of the route to each address. An address that the kernel has refused has none."""
+    return {match[2]: match[3].partition("dev ")[2].split()[0] for match in _route_lines(routes)}
+
+
+def _route_lines(routes: str) -> list[re.Match[str]]:
+    lines = [line.strip() for line in bounded_lines(routes, _MAX_LINES)]
+    return [match for match in map(_ROUTE.fullmatch, lines) if match and _is_route(match[3])]
 
 
 def _is_route(details: str) -> bool:
