@@ -331,6 +331,20 @@ async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too()
         assert any(line.split()[1:2] == ["pgsql"] and "down" in line.split() for line in ui.lines)
 
 
+async def test_cause_stays_on_the_screen_when_it_pushes_the_selected_row_off() -> None:
+    state = overviews.large(node_count=3, groups=20)
+    long = replace(console_states.FIREWALL, what=f"First words. {'More words. ' * 20}")
+    async with console(state) as ui:
+        row_list = ui.session.screen.pane.row_list
+        while row_list.scroll_offset.y == 0:
+            await ui.press("down")
+        await ui.press("up")
+        row_list.show_from(0)
+        await ui.settle()
+        await ui.become(diagnosed(state, long))
+        assert "First words" in ui.text
+
+
 async def test_f_runs_nothing_if_the_doctor_now_has_another_step() -> None:
     async with console(diagnosed(console_states.ring(healthy=False))) as ui:
         ui.workflow.guidance = Guidance(awaited="the new membership")

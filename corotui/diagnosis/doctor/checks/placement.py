@@ -151,5 +151,6 @@ def with_address_owner(context: DiagnosisContext, finding: Finding) -> Finding:
             remedies=tuple(Remedy(f"remove {finding.place} from {node}", node, manual=manual) for node in others),
             about=(Subject(Part.RESOURCE),),
             breaks=(*finding.breaks, *services_of(view, [resource.name])),
+            is_dormant=False,
         )
     return finding
