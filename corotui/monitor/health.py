@@ -347,8 +347,8 @@ def pacemaker_problems(state: Pacemaker) -> list[HealthProblem]:
             text = f"{name} is down"
             if service.misplaced:
                 text = f"the address of {name} is not on its primary"
-            elif service.is_stuck:
-                text = f"{name} is stuck in Pacemaker"
+            elif service.doubt is not None:
+                text = f"{name} is {service.doubt.predicate}"
             problems.append(HealthProblem(HealthKind.SERVICE_DOWN, name, text=text))
         elif service.state is ServiceState.UNKNOWN:
             problems.append(HealthProblem(HealthKind.UNKNOWN, name, text=f"the state of {name} is unknown"))

@@ -86,8 +86,13 @@ def _removal(index: EventIndex, outage: TrackedOutage) -> LogEvent | None:
         is_removal = event.kind is LogKind.RESOURCE_REMOVED or event.detail == f"removed primitive {event.resource}"
         # A resource that joins a group is removed and added in one update.
         if is_removal and event.resource == outage.resource and until - event.at > _ONE_REACTION:
-            return event
+            return None if _is_added_again(index, event) else event
     return None
+
+
+def _is_added_again(index: EventIndex, removal: LogEvent) -> bool:
+    changes = index.find((LogKind.CIB_CHANGED,), removal.at - _ONE_STEP, removal.at + _ONE_STEP)
+    return any(item.resource == removal.resource and item.detail.startswith("added primitive ") for item in changes)
 
 
 def _recovered(downtime: Downtime, outage: TrackedOutage, attempt: LogEvent, proven: float) -> Downtime:

@@ -13,11 +13,22 @@ _ROUNDING = 1.0  # seconds that a lower bound loses if the timestamps have no fr
 def downtime_text(downtime: Downtime) -> str:
     """Describe a downtime with its bounds, and with what the logs show about its end."""
     sentences = [_period(downtime)]
+    if _begins_with_agent_error(downtime):
+        sentences.append("That counts from an error of its monitor. If only the agent failed, it was down for less.")
     if downtime.was_unmanaged:
         sentences.append("Pacemaker could not recover it while it was unmanaged or in maintenance mode.")
     if downtime.may_be_clone:
         sentences.append("Without the scheduler's messages, corotui cannot tell whether it also ran on other nodes.")
     return " ".join(sentences)
+
+
+def _begins_with_agent_error(downtime: Downtime) -> bool:
+    """True if a monitor has failed without finding the resource stopped, so that it may have kept serving."""
+    for event in downtime.evidence[:1]:
+        is_check = event.action in ("monitor", "probe") and not event.ok
+        if is_check and not event.detail.lower().startswith("not running"):
+            return True
+    return False
 
 
 def _ending_event(downtime: Downtime) -> str:

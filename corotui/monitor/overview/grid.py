@@ -15,7 +15,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.redundancy import successors
 from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.services import PacemakerService, ServiceState, resource_state
+from corotui.stack.pacemaker.services import DownDoubt, PacemakerService, ServiceState, resource_state
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
@@ -98,14 +98,13 @@ class GridRow:
     """The outcome of the service's check; None if it has none, or is not started."""
     is_untested: bool = False
     """True for a service that no check has shown to serve."""
-    is_stuck: bool = False
-    """True if it counts as down, but Pacemaker has left it as it is, so that it may still be serving."""
+    doubt: DownDoubt | None = None
 
     @property
     def state_word(self) -> str:
         """The state for the screen. "up" and "down" would say more than Pacemaker knows."""
-        if self.state is ServiceState.DOWN and self.is_stuck:
-            return "stuck"
+        if self.state is ServiceState.DOWN and self.doubt is not None:
+            return self.doubt.value
         if self.state is ServiceState.UP and self.is_untested:
             return "untested"
         return self.state.value
@@ -240,7 +239,7 @@ class _Grid:
             blocked_shutdowns=tuple(node for node, held in self._shutdowns.items() if names.intersection(held)),
             resource=main.name if has_own_cells else "",
             leftovers={name: tuple(self._leftovers[name]) for name in ids if name in self._leftovers},
-            is_stuck=service.is_stuck,
+            doubt=service.doubt,
         )
 
     def device_row(self, device: Resource) -> GridRow:
@@ -253,9 +252,8 @@ class _Grid:
         if self._is_cut_off(resource) or (resource.elsewhere and not resource.is_serving):
             state = ServiceState.UNKNOWN
         cells = self._cells(resource)
-        return GridRow(
-            resource.name, RowKind.PRIMITIVE, state, cells, resource=resource.name, is_stuck=resource.is_stuck
-        )
+        doubt = DownDoubt.STUCK if resource.is_stuck else None
+        return GridRow(resource.name, RowKind.PRIMITIVE, state, cells, resource=resource.name, doubt=doubt)
 
     def _service_state(self, service: PacemakerService) -> ServiceState:
         if service.main.elsewhere and not service.is_working:  # corotui does not know which side the clients reach

@@ -188,6 +188,8 @@ def _service_troubles(problems: Sequence[HealthProblem], rows: Sequence[GridRow]
             found.discard(HealthKind.NO_PRIMARY)  # only its address is down
         if found:
             worst = min(found, key=lambda kind: kind.rank)
-            is_stuck = row.is_stuck and worst in (HealthKind.NO_PRIMARY, HealthKind.SERVICE_DOWN)
-            names.setdefault((worst, "{names} {is} stuck in Pacemaker" if is_stuck else ""), []).append(row.name)
+            template = ""
+            if row.doubt is not None and worst in (HealthKind.NO_PRIMARY, HealthKind.SERVICE_DOWN):
+                template = f"{{names}} {{is}} {row.doubt.predicate}"
+            names.setdefault((worst, template), []).append(row.name)
     return [Trouble(kind, tuple(affected), text=template) for (kind, template), affected in names.items()]

@@ -251,9 +251,10 @@ def _remedies(
             if obstacle is obstacles[0]:
                 manual = (
                     f"Run `{command('ping', '-c', '3', target)}` on {obstacle.node}. Check that {target} is running, "
-                    "that a route leads to it, and that its own firewall accepts ICMP echo requests."
+                    "that a route leads to it, and that its own firewall accepts ICMP echo requests. If it "
+                    "answers, check the parameters of the ping resource."
                 )
-                yield Remedy(f"make {target} answer pings", manual=manual)
+                yield Remedy(f"check whether {target} answers pings", manual=manual)
         case ObstacleKind.NO_PROMOTION_SCORE if (
             obstacle is obstacles[0]
             and not resource.is_serving

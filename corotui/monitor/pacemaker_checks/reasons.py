@@ -305,6 +305,15 @@ def _needed_by_obstacles(view: PacemakerView, obstacles: tuple[Obstacle, ...]) -
             yield from ((member, f"remote node {obstacle.node}") for member in connections if not member.is_serving)
 
 
+def _repeated_failures(view: PacemakerView, resource: Resource) -> tuple[Obstacle, ...]:
+    """Return the failures on the node of the planned start, if they have used up that node, as with on-fail=ignore."""
+    planned = {action.node for action in view.scheduler.actions if action.resource == resource.name}
+    counts = view.cib.fail_counts.get(resource.name, {})
+    limit = view.config(resource).migration_threshold
+    failures = [item for item in view.failures(resource) if item.node in planned and counts.get(item.node, 0) >= limit]
+    return tuple(failure_obstacle(view, resource, failure) for failure in failures)
+
+
 def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obstacle, ...]) -> Explanation:
     """Explain a resource that some node seems able to run. `known` has the obstacles on the other nodes.
 
@@ -319,6 +328,8 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
         if delay.strip("0s"):
             obstacle = Obstacle(ObstacleKind.INVALID_CONFIGURATION, detail=f"transition-delay is {delay}")
             return Explanation(resource, (obstacle,))
+        if failures := _repeated_failures(view, resource):
+            return Explanation(resource, failures)
         awaited = "promoted" if resource.lacks_promotion else "started"
         return Explanation(resource, (Obstacle(ObstacleKind.ABOUT_TO_START, subject=awaited),))
     names = {resource.name, *resource.parents, *(dependency.name for dependency in view.dependencies(resource))}

@@ -204,6 +204,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         why=f"The last failure was at {format_datetime(failures[0].at)}." if failures[0].at else "",
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
+        breaks=services_of(view, [resource.name]) if is_ignored else (),  # nothing shows that it works again
         basis=REPORTED,
     )
 

@@ -155,6 +155,7 @@ _AGENTS = {
 }
 """The traits by agent type. Distributions install the same agents under different providers."""
 _UNKNOWN = AgentTraits()
+_STORAGE_AGENTS = regex(r"Filesystem|LVM(?:-activate)?|drbd|ZFS|Raid1|mdraid|crypt|iscsi|sfex|symlink")
 _DATA_AGENTS = regex(
     r"Filesystem|LVM|LVM-activate|Raid1|mdraid|ZFS|drbd|iSCSILogicalUnit|VirtualDomain|Xen|SAPDatabase|db2|oracle"
     r"|pgsql|(postgresql|mysqld?|mariadb|redis(-server)?)(-[\d.]+)?(@.+)?(\.service)?"
@@ -171,6 +172,11 @@ AGENT_PARAMETERS = frozenset(
 def traits_of(agent: str) -> AgentTraits:
     """Return the traits of an agent such as "ocf:heartbeat:pgsql"."""
     return _AGENTS.get(agent.rpartition(":")[2], _UNKNOWN) if agent.startswith("ocf:") else _UNKNOWN
+
+
+def has_clients(agent: str) -> bool:
+    """False for an address or for storage, which only support another resource."""
+    return not traits_of(agent).is_address and _STORAGE_AGENTS.fullmatch(agent.rpartition(":")[2]) is None
 
 
 def holds_data(agent: str, *, is_promotable: bool) -> bool:

@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
+from corotui.stack.pacemaker.agents import has_clients
 from corotui.stack.pacemaker.cib import REMOTE_AGENT
 from corotui.stack.pacemaker.resource import Resource
 
@@ -28,6 +29,18 @@ class ServiceState(StrEnum):
     UP = "up"
     DISABLED = "disabled"
     """The configuration keeps the service stopped."""
+
+
+class DownDoubt(StrEnum):
+    """The words that the screen has for a service that counts as down, but may still be serving."""
+
+    STUCK = "stuck"
+    PARTIAL = "partial"
+
+    @property
+    def predicate(self) -> str:
+        """The words that follow "web is"."""
+        return "stuck in Pacemaker" if self is DownDoubt.STUCK else "partly down"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +67,18 @@ class PacemakerService:
         return self.state in (ServiceState.UP, ServiceState.DEGRADED)
 
     @property
-    def is_stuck(self) -> bool:
-        """True if the service counts as down only because of stuck resources, so that it may still be serving."""
+    def doubt(self) -> DownDoubt | None:
+        """Why a service that counts as down may still be serving; None if nothing suggests that."""
         down = [resource for resource in self.resources if resource_state(resource) is ServiceState.DOWN]
-        return bool(down) and all(resource.is_stuck for resource in down)
+        if not down or self.misplaced:
+            return None
+        if all(resource.is_stuck for resource in down):
+            return DownDoubt.STUCK
+        # Without its address or its storage, a program that still runs is of no use.
+        is_running = any(resource.is_serving and has_clients(resource.agent) for resource in self.resources)
+        if is_running and all(has_clients(resource.agent) for resource in down):
+            return DownDoubt.PARTIAL
+        return None
 
     @property
     def lacks_primary(self) -> bool:

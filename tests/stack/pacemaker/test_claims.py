@@ -7,11 +7,12 @@ import pytest
 from corotui.cluster.finding import Severity
 from corotui.monitor.health import HealthKind, pacemaker_problems
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
-from corotui.stack.pacemaker.services import ServiceState
+from corotui.stack.pacemaker.services import DownDoubt, ServiceState
 from tests.support.cibs import DUMMY, NODES, Tools, ban, cib, element, examine, pairs, primitive, with_result
 
 pytestmark = pytest.mark.root
 
+FILE_SYSTEM = "ocf:heartbeat:Filesystem"
 BLOCKING_STOP = f"<operations>{element('op', name='stop', interval='0', on_fail='block')}</operations>"
 ALL_DAY = f'<date_expression id="hours" operation="date_spec">{element("date_spec", hours="0-23")}</date_expression>'
 WINDOW = element("date_expression", operation="in_range", start="2020-01-01", end="2090-01-01")
@@ -86,7 +87,7 @@ async def test_schedule_of_one_node_does_not_hide_an_outage_on_the_others(tools:
 async def test_blocked_service_is_stuck_and_not_called_down(tools: Tools) -> None:
     text = tools.started(cib(primitive("db", inner=BLOCKING_STOP), ban("db", *NODES[1:])))
     (service,) = (await tools.load(with_result(text, "db", "node1", "stop", 5))).state.services
-    assert (service.state, service.is_stuck) == (ServiceState.DOWN, True)
+    assert (service.state, service.doubt) == (ServiceState.DOWN, DownDoubt.STUCK)
 
 
 @pytest.mark.parametrize(("agent", "severity"), [("ocf:heartbeat:IPaddr2", Severity.INFO), (DUMMY, Severity.ERROR)])
@@ -104,3 +105,12 @@ async def test_ban_is_not_the_cause_on_a_node_that_is_too_small_anyway(tools: To
     leftover = '<rsc_location id="cli-ban-db-on-node3" rsc="db" node="node3" score="-INFINITY"/>'
     text = cib(large, leftover, option_sets=pairs("cluster_property_set", {"placement-strategy": "utilization"}))
     assert (await examine(tools, tools.started(text))).causes == {"db": ("db", {ObstacleKind.CAPACITY})}
+
+
+@pytest.mark.parametrize(("first", "doubt"), [("ocf:heartbeat:nginx", DownDoubt.PARTIAL), (FILE_SYSTEM, None)])
+async def test_group_is_only_partly_down_while_a_program_of_it_runs(
+    tools: Tools, first: str, doubt: DownDoubt | None
+) -> None:
+    group = f'<group id="www">{primitive("first", first)}{primitive("last")}</group>'
+    (service,) = (await tools.load(tools.started(cib(group, ban("last", *NODES))))).state.services
+    assert (service.state, service.doubt) == (ServiceState.DOWN, doubt)

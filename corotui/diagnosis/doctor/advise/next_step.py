@@ -133,8 +133,8 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
             yield f"The address of {service.name} does not lead to its primary."
         elif service.state is ServiceState.DOWN and service.has_only_standbys:
             yield f"{service.name} has no primary{where}."
-        elif service.is_stuck:
-            yield f"{service.name} is stuck in Pacemaker, and may still be running."
+        elif service.doubt is not None:
+            yield f"{service.name} is {service.doubt.predicate}, and may still be serving."
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)
         elif lost and online.isdisjoint(service.main.serving):
