@@ -35,8 +35,9 @@ def forced_quorum_findings(members: Sequence[NodeView], missing: Sequence[str]) 
     finding = Finding(
         Severity.ERROR,
         QUORUM_FORCED,
-        f"Quorum is forced, because {changes[0].text}.",
-        why="The missing nodes could form a second partition with quorum. A restart of corosync reverts the change.",
+        f"The votes were changed while nodes are missing: {changes[0].text}.",
+        why="That is how quorum is forced. If the missing nodes have enough votes, they can form a second partition "
+        "with quorum. A restart of corosync reverts the change.",
         evidence=tuple(changes),
         remedies=(Remedy("bring the missing nodes back", manual=manual),),
         basis=REPORTED,

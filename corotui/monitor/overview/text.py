@@ -51,7 +51,7 @@ _NODE_SENTENCES = {
     NodeCondition.HUNG: "no answer from corosync on {names}",
     NodeCondition.UNKNOWN: "the state of {names} is unknown",
     NodeCondition.STOPPED: "corosync is stopped on {names}",
-    NodeCondition.NO_PACEMAKER: "Pacemaker is stopped on {names}",
+    NodeCondition.NO_PACEMAKER: "Pacemaker is offline on {names}",
 }
 _NOUNS = {
     HealthKind.MEMBERSHIP: "node",

@@ -47,9 +47,11 @@ def instance_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterator
         resource = resources[name]
         is_reported = name in places or resource.service in places
         if kind is HealthKind.STANDBY_UNFIT:
-            broken = [node for node in nodes if resource.replicas[node].state.is_fault]
+            # Nothing is known about an instance on an offline node, which has a finding of its own.
+            rated = [node for node in nodes if node in view.state.online_names]
+            broken = [node for node in rated if resource.replicas[node].state.is_fault]
             yield from (_replication_finding(view, resource, node) for node in broken)
-            yield from _missing_instances(view, resource, kind, [node for node in nodes if node not in broken])
+            yield from _missing_instances(view, resource, kind, [node for node in rated if node not in broken])
         elif not is_reported:
             yield from _missing_instances(view, resource, kind, nodes)
     yield from _replication_states(view.state)

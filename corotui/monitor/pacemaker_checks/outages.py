@@ -255,7 +255,18 @@ def _severity(view: PacemakerView, outage: ServiceOutage) -> Severity:
     is_scheduled = outage.kind is ObstacleKind.TIME_RULE and constraint is not None and constraint.is_recurring
     if is_scheduled or root.is_off_schedule or outage.kind is ObstacleKind.ABOUT_TO_START:
         return Severity.INFO
-    return Severity.ERROR
+    return Severity.WARNING if _is_ordinary_start(view, outage) else Severity.ERROR
+
+
+def _is_ordinary_start(view: PacemakerView, outage: ServiceOutage) -> bool:
+    """True for a start that has used less than half of its timeout, follows no failure and delays no other service."""
+    action = outage.explanation.obstacles[0].action
+    if action is None or action.task != "start":
+        return False
+    for resource in outage.resources:
+        if view.failures(resource) or resource.service != outage.explanation.root.service:
+            return False
+    return view.age(action) < view.scheduler.action_timeouts.get(action.resource, 0.0) / 2
 
 
 def _stops_other_services(outage: ServiceOutage) -> bool:

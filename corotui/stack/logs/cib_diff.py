@@ -21,6 +21,7 @@ _STEP = regex(r"/([\w-]+)(?:\[@id='([^']*)'\])?")
 _ELEMENT = regex(r"<([\w-]+)")
 _ATTRIBUTE = regex(r'([\w-]+)="([^"]*)"')
 _NEW_VALUE = regex(r"@([\w-]+)=(.*?)(?=, @|$)")
+_ATTRIBUTE_NAME = regex(r"@([\w-]+)")
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle", "template")
 _SETS = regex(r"\w+_attributes|utilization|operations|cluster_property_set|\w+_defaults")
 _SHOWN_ATTRIBUTES = regex(r"with-rsc|node|score|role|first|then|type|name|timeout|interval|on-fail|devices")
@@ -85,6 +86,9 @@ def read_diff_line(sign: str, content: str) -> DiffLine | None:
         return DiffLine(resource, f"until {end}", node_id, not path, _seconds(end)) if end else None
     if sign == "++" and _SETS.fullmatch(tag):
         return DiffLine(resource, "", node_id)
+    if sign == "--" and values.startswith("@"):  # only these attributes are removed, and the element stays
+        names = ", ".join(_ATTRIBUTE_NAME.findall(values))
+        return DiffLine(resource, f"removed {names} from {tag} {element_id}".rstrip(), node_id)
     verb = {"++": "added", "+": "changed", "--": "removed"}[sign]
     shown = shown_attributes(attributes)
     text = f"{verb} {'constraint' if tag.startswith('rsc_') and element_id else tag} {element_id}".rstrip()

@@ -14,6 +14,7 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.network_state import outgoing_interfaces
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.monitor.diagnosis_trigger import symptoms_of
+from corotui.stack.logs.cib_diff import read_diff_line
 from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support import console_states
@@ -118,3 +119,9 @@ def test_diagnosis_is_outdated_when_a_node_that_it_could_not_reach_answers(answe
     missed = replace(view, reachable=False, taken_at=view.taken_at - answered_after)
     diagnosis = Diagnosis(0.0, symptoms_of(ring), evidence=(NodeEvidence(view.name, missed, error="closed"),))
     assert diagnosis.is_about(ring) == is_current
+
+
+def test_removed_attribute_is_not_a_removed_element():
+    path = "/cib/configuration/resources/primitive[@id='db']"
+    assert read_diff_line("--", path).text == "removed primitive db"
+    assert read_diff_line("--", f"{path}:  @description").text == "removed description from primitive db"

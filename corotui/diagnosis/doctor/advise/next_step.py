@@ -122,10 +122,11 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
         return
     where = " on the reachable nodes" if context.ring.unheard else ""
     online = state.online_names
+    unclean = {node.name for node in state.nodes if node.unclean}
     down = []
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
-        is_requested = any(item.is_off or item.is_off_schedule or item.orphaned for item in service.resources)
+        is_requested = any(map(_is_meant_to_be_off, service.resources))
         is_held_off = service.state is ServiceState.DISABLED and not is_requested
         if service.main.elsewhere:
             continue
@@ -138,11 +139,17 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)
         elif lost and online.isdisjoint(service.main.serving):
-            yield f"{service.name} was running on {format_list(lost, most=2)}, which is lost."
+            condition = "which is lost" if unclean.intersection(lost) else "where Pacemaker is offline"
+            yield f"{service.name} was running on {format_list(lost, most=2)}, {condition}."
         elif service.main.blocks_writes:
             yield f"Writes to {service.name} hang."
     if down:
         yield f"{format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down{where}."
+
+
+def _is_meant_to_be_off(resource: Resource) -> bool:
+    """Unlike a resource that only needs a disabled one, it is off by a decision about itself or about its site."""
+    return resource.is_off or resource.is_off_schedule or resource.orphaned or bool(resource.awaited_tickets)
 
 
 def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: PacemakerView | None) -> Iterator[str]:

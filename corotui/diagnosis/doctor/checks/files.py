@@ -420,14 +420,15 @@ def _authkey_differs(
     evidence += [
         Evidence("incoming packets fail authentication (digest mismatch)", name, "journal") for name in seen[:1]
     ]
-    inside = not context.is_outside_ring(node.name) and node.view.running
+    is_unloaded = not seen and node.loaded.is_modified_since_start("corosync", AUTHKEY_PATH)
+    is_unused = node.view.running and (is_unloaded or not context.is_outside_ring(node.name))
     needs_conf = bool(_splitting_changes(context, node.name, context.differences.get(node.name, ())))
     source = min(others, key=context.is_outside_ring)
     copy = CopyAuthkey(source)
     title = f"copy the authkey from {source} to {node.name}"
     why = "Nodes with different keys discard each other's packets."
-    if inside:
-        # A member has already loaded the correct key, so it needs no restart.
+    if is_unused:
+        # The daemon has loaded another key than this one, so it needs no restart.
         why = "corosync still uses the key that it has loaded. After a restart, nodes with different keys split."
         remedy = Remedy(title, node.name, action=copy)
     elif needs_conf:
@@ -436,7 +437,7 @@ def _authkey_differs(
     else:
         remedy = remedies.start(context, node, title, action=copy)
     return Finding(
-        Severity.WARNING if inside else Severity.ERROR,
+        Severity.WARNING if is_unused else Severity.ERROR,
         "authkey-differs",
         f"The authkey on {node.name} differs from the key on {format_list(others, most=3)}.",
         node=node.name,
@@ -444,7 +445,7 @@ def _authkey_differs(
         why=why,
         evidence=tuple(evidence),
         remedies=(remedy,),
-        is_dormant=inside,
+        is_dormant=is_unused,
         basis=SEEN,
     )
 

@@ -260,7 +260,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     """
     own, holders = interfaces_of_links(context, node), addresses_of(node)
     running = {name for _, name, _ in broken_links(context, node)}
-    misrouted: dict[str, dict[str, IpAddress]] = {}
+    misrouted: dict[tuple[str, str], dict[str, IpAddress]] = {}
     for link, name, ip in unreachable_peers(context, node):
         interface, address = own.get(link, ("", None))
         is_near = any(assigned.ip == address and ip in assigned.network for _, assigned in node.facts.addresses())
@@ -276,7 +276,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         if ip in holders:
             what = f"The address of {listed} is also assigned to {outgoing} on {node.name}."
         else:
-            what = _describe_route(node, listed, ip, {name for name, _ in own.values()})
+            what = _describe_route(node, listed, list(peers.values()), {name for name, _ in own.values()})
         manual = (
             f"Check `ip route get {ip}` and `ip route` on {node.name}. A VPN, a container network or a missing "
             "address can change the route. Correct the route and the configuration that creates it."
@@ -300,12 +300,14 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         )
 
 
-def _describe_route(node: NodeEvidence, peers: str, ip: IpAddress, link_interfaces: Collection[str]) -> str:
+def _describe_route(node: NodeEvidence, peers: str, ips: Sequence[IpAddress], link_interfaces: Collection[str]) -> str:
     """Return the headline for a wrong route, with the policy rule or rp_filter setting that is involved."""
-    route = node.network.routes.get(str(ip), RouteResult())
-    outgoing = node.ways[str(ip)]
+    route, *others = (node.network.routes.get(str(ip), RouteResult()) for ip in ips)
+    outgoing = node.ways[str(ips[0])]
     what = f"{node.name} routes traffic for {peers} through {outgoing}, not through the link's interface."
-    if route.gateway:
+    if any(other.gateway != route.gateway for other in others):
+        what = f"{node.name} routes traffic for {peers} through different next hops on {outgoing}."
+    elif route.gateway:
         silent = ", which does not answer" if route.gateway in node.network.unanswered_neighbors else ""
         what = f"{node.name} routes traffic for {peers} through the gateway {route.gateway} on {outgoing}{silent}."
     if route.table:
