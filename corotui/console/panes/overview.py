@@ -78,6 +78,7 @@ class OverviewPane(ClusterPane):
         self._down: set[str] = set()
         self._has_new_outage = False
         self._has_causes = False
+        self._has_problems = False
         self._has_timeline = False
         self._above = Horizontal(self.row_list)
         self._events = RowList(focusable=False)
@@ -118,6 +119,7 @@ class OverviewPane(ClusterPane):
         most = 6 if self._is_tall else 2
         causes = self._render_causes(ring, context, most)
         self._has_causes = bool(causes)
+        self._has_problems = bool(causes or overview.troubles)
         first_service = render_first_service(state, context)
         if not causes and next_command(state):
             causes, first_service = first_service, []
@@ -223,8 +225,8 @@ class OverviewPane(ClusterPane):
         was_at_top = self.row_list.scroll_offset.y == 0
         super().update_content()
         self._update_below()
-        # If a cause pushes the selected row off the screen, the cause matters more.
-        if self._has_new_outage or (was_at_top and self._has_causes):
+        # If the problems push the selected row off the screen, they matter more.
+        if self._has_new_outage or (was_at_top and self._has_problems):
             self.row_list.show_from(0)
 
     def _update_below(self) -> None:

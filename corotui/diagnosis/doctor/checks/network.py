@@ -260,7 +260,7 @@ def route_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     """
     own, holders = interfaces_of_links(context, node), addresses_of(node)
     running = {name for _, name, _ in broken_links(context, node)}
-    misrouted: dict[tuple[str, str], dict[str, IpAddress]] = {}
+    misrouted: dict[str, dict[str, IpAddress]] = {}
     for link, name, ip in unreachable_peers(context, node):
         interface, address = own.get(link, ("", None))
         is_near = any(assigned.ip == address and ip in assigned.network for _, assigned in node.facts.addresses())
