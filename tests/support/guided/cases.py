@@ -30,7 +30,7 @@ OBSTACLES: Mapping[str, Stop | None] = {
     "loopback-name": None,
     "multicast-dropped": None,  # this stops only the udp transport
     "unreachable-node": Stop(("Nodes",), r"VICTIM refused the connection"),
-    "foreign-member": Stop(("Nodes",), r"VICTIM belongs to"),
+    "foreign-member": Stop(("Nodes",), r"VICTIM has the corosync.conf of cluster"),
     "port-in-use": Stop(("Prerequisites",), r"✗ UDP port 5405 on VICTIM \S+ is in use by perl"),
     "full-disk": Stop(("Prerequisites",), r"VICTIM has only 0 MiB free"),
     "broken-repository": Stop(("Prerequisites", "Software"), r"VICTIM.*(repository|Failed to fetch)"),
