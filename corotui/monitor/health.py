@@ -20,7 +20,7 @@ from corotui.monitor.membership import describe_membership_problem
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.services.check_result import CheckOutcome, failing_services
+from corotui.monitor.services.check_result import CheckOutcome, failing_services, shown_state
 from corotui.monitor.stability.text import describe_instability
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
@@ -261,8 +261,7 @@ def _pacemaker_document(ring: Ring) -> dict[str, object] | None:
         return None
     document = ring.pacemaker.to_json()
     if failing := failing_services(ring.checks):
-        down = {"state": ServiceState.DOWN.value}
-        document["services"] = [item.to_json() | (down if item.name in failing else {}) for item in ring.services]
+        document["services"] = [item.to_json() | {"state": shown_state(item, failing).value} for item in ring.services]
     return document
 
 

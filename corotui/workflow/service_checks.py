@@ -18,7 +18,7 @@ from corotui.workflow.operations import Operations
 
 
 def require_readable(service: str, check: str) -> None:
-    """Raise UsageError unless a check is valid, and is shown exactly as it runs. Nobody can approve a hidden part."""
+    """Raise UsageError unless a check is valid, and is shown exactly as it runs. A hidden part cannot be approved."""
     if fault := check_fault(check):
         raise UsageError(f"The check of {service} {fault}.", changed="")
     if outgoing_line(check) != check:

@@ -18,7 +18,7 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
-from corotui.monitor.services.check_result import CheckOutcome, failing_services
+from corotui.monitor.services.check_result import CheckOutcome, failing_services, shown_state
 from corotui.monitor.stability.model import DisturbanceKind, Stability
 from corotui.monitor.tools import ring_sequence
 from corotui.stack.facts.pmxcfs import PmxcfsState
@@ -308,8 +308,7 @@ def _service_samples(state: Pacemaker, failing: Collection[str]) -> Iterator[Sam
     for resource in state.service_resources:
         yield from _replica_samples(resource)
     for service in state.services:
-        shown = ServiceState.DOWN if service.name in failing else service.state_for_clients
-        yield from _state_samples("pacemaker_service_state", service.name, shown)
+        yield from _state_samples("pacemaker_service_state", service.name, shown_state(service, failing))
         if not service.is_working:
             continue
         main = service.main

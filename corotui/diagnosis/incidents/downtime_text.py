@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_link, format_list
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures
+from corotui.diagnosis.incidents.resources import reports_not_running
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
 from corotui.stack.logs.kinds import LogKind
 
@@ -26,7 +27,7 @@ def _begins_with_agent_error(downtime: Downtime) -> bool:
     """True if a monitor has failed without finding the resource stopped, so that it may have kept serving."""
     for event in downtime.evidence[:1]:
         is_check = event.action in ("monitor", "probe") and not event.ok
-        if is_check and not event.detail.lower().startswith("not running"):
+        if is_check and not reports_not_running(event):
             return True
     return False
 

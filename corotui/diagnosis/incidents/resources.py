@@ -80,6 +80,11 @@ def reports_promoted(event: LogEvent) -> bool:
     return event.role in PROMOTED_ROLES or event.kind is LogKind.RESOURCE_UNMANAGED
 
 
+def reports_not_running(result: LogEvent) -> bool:
+    """True if an operation has found the resource stopped, as opposed to any other error."""
+    return result.detail.lower().startswith("not running")
+
+
 def is_timeout(failure: LogEvent) -> bool:
     """True for an operation that did not finish in time. It does not show that the resource was down."""
     return re.search(r"(?i)time.?out|timed out|did not complete", failure.detail) is not None
@@ -138,7 +143,7 @@ def new_failures(events: Sequence[LogEvent], types: Mapping[str, ResourceType]) 
         elif event.kind is LogKind.PACEMAKER_STARTED and event.node not in stopping:
             running[event.node].clear()  # Pacemaker's own log shows no boot
         instance = event.resource, event.target
-        is_inactive = event.kind is LogKind.OPERATION_RESULT and event.detail.lower().startswith("not running")
+        is_inactive = event.kind is LogKind.OPERATION_RESULT and reports_not_running(event)
         if is_inactive and event.action == "monitor" and instance in stopped:
             continue  # expected of a monitor for the role Stopped; otherwise the scheduler reports a failure
         if (is_inactive and event.action == "probe") or (event.ok and event.action == "stop"):

@@ -10,13 +10,14 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.phrasing import format_list
 from corotui.monitor.pacemaker_checks.failures import (
     blocking_unit,
     failure_quotes,
     failure_reason,
     lacks_agent,
     named_paths,
+    quotation,
     stated_reason,
 )
 from corotui.monitor.pacemaker_checks.host import RequiredUnit
@@ -63,7 +64,7 @@ def correction(view: PacemakerView, resource: Resource) -> Correction:
     parameters = () if first.timed_out else view.config(resource).parameters_in(*messages)
     if view.depth is not Depth.SCHEDULER and not parameters:
         return Correction()
-    return Correction(_error_step(view, resource, first, nodes), parameters)
+    return Correction(_error_step(view, resource, first, nodes, messages, parameters), parameters)
 
 
 def _object_step(
@@ -94,17 +95,23 @@ def _deciding_messages(view: PacemakerView, resource: Resource, failure: AgentAc
     return [stated, *logged]
 
 
-def _error_step(view: PacemakerView, resource: Resource, failure: AgentAction, nodes: str) -> str:
+def _error_step(
+    view: PacemakerView,
+    resource: Resource,
+    failure: AgentAction,
+    nodes: str,
+    messages: Sequence[str],
+    parameters: Sequence[str],
+) -> str:
     """Return the step for the program's own words."""
     node = failure.node
     log = f"`{_log_command(view, resource, failure, failure_quotes(view, resource, failure))}` on {node}"
     if failure.timed_out:
         return f"Run {log} to see what the {failure.task} waited for. If it only needs more time, raise its timeout."
     logged = _logged_errors(view, resource, failure)
-    messages = _deciding_messages(view, resource, failure)
-    errors = " and ".join(f'"{excerpt(text.rstrip(". "), _MAX_QUOTE)}"' for text in messages)
+    errors = " and ".join(quotation(text, _MAX_QUOTE) for text in messages)
     look = _system_error_step([*messages, *logged[1:3]], node)
-    setting = parameter_step(resource.name, view.config(resource).parameters_in(*messages))
+    setting = parameter_step(resource.name, parameters)
     if look or setting:
         return " ".join(filter(None, (f"Correct {errors} on {nodes}.", look, setting)))
     hint = _settings_hint(resource, failure)
@@ -131,12 +138,16 @@ def parameter_step(resource: str, names: Sequence[str]) -> str:
     """Return how to change the parameters whose values are in an error; empty if there are none."""
     if not names:
         return ""
-    name = names[0] if len(names) == 1 else "NAME"
-    change = command("crm_resource", "--resource", resource, "--set-parameter", name, "-v", "VALUE")
     if len(names) == 1:
+        change = _set_command(resource, names[0])
         return f'The error has the value of the parameter "{names[0]}". If that value is wrong, run `{change}`.'
     listed = format_list(names, most=3)
+    change = _set_command(resource)
     return f"The error has the values of the parameters {listed}. If one of them is wrong, run `{change}`."
+
+
+def _set_command(resource: str, parameter: str = "NAME") -> str:
+    return command("crm_resource", "--resource", resource, "--set-parameter", parameter, "-v", "VALUE")
 
 
 def _settings_hint(resource: Resource, failure: AgentAction) -> str:
@@ -144,7 +155,7 @@ def _settings_hint(resource: Resource, failure: AgentAction) -> str:
     if not resource.agent.startswith("ocf:") or failure.exit_code not in _ABOUT_SETTINGS:
         return ""
     show = command("crm_resource", "--resource", resource.name, "--query-xml")
-    change = command("crm_resource", "--resource", resource.name, "--set-parameter", "NAME", "-v", "VALUE")
+    change = _set_command(resource.name)
     return f"If a parameter is wrong or missing, `{show}` shows them, and `{change}` sets one."
 
 

@@ -131,7 +131,7 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     if unit := blocking_unit(view, resource, failure.node):
         return unit_problem(unit)
     logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
-    parts = [_quoted(stated)] if stated else []
+    parts = [quotation(stated)] if stated else []
     if logged and not (stated and stated in logged[0]):
         parts.append(as_logged(logged[0], _MAX_REASON - min(len(stated), _MAX_REASON // 2)))
     if parts or failure.timed_out or view.depth is Depth.STATUS:
@@ -142,13 +142,14 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
     return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)
 
 
-def _quoted(text: str, limit: int = _MAX_REASON) -> str:
+def quotation(text: str, limit: int = _MAX_REASON) -> str:
+    """Return a program's message in quotation marks, without its period and cut to a length."""
     return f'"{excerpt(text.rstrip(". "), limit)}"'
 
 
 def as_logged(line: str, limit: int = _MAX_REASON) -> str:
     """Return a line of a log as a quotation, for the parentheses of a headline."""
-    return f"logged: {_quoted(line, limit)}"
+    return f"logged: {quotation(line, limit)}"
 
 
 def named_paths(messages: Sequence[str]) -> list[str]:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import field
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 
 
 class CheckOutcome(StrEnum):
@@ -42,3 +43,8 @@ class ServiceCheckResult:
 def failing_services(results: Iterable[ServiceCheckResult]) -> frozenset[str]:
     """Return the services that every view shows as down, although Pacemaker has started them."""
     return frozenset(result.service for result in results if result.outcome is CheckOutcome.FAILED)
+
+
+def shown_state(service: PacemakerService, failing: Collection[str]) -> ServiceState:
+    """Return a service's state for JSON, metrics and the history. `failing` is the result of `failing_services`."""
+    return ServiceState.DOWN if service.name in failing else service.state_for_clients

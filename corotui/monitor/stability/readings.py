@@ -7,6 +7,7 @@ from dataclasses import astuple
 from typing import Final, TypeVar
 
 from corotui.monitor.model import Ring, responding_views
+from corotui.monitor.services.check_result import shown_state
 from corotui.monitor.stability.model import NodeLoad, RingReading, ServiceTransition
 from corotui.stack.pacemaker.services import ServiceState
 
@@ -63,7 +64,7 @@ class ReadingLog:
         states = {}
         for service in ring.services:
             nodes = service.main.promoted if service.main.needs_promotion else service.main.nodes
-            shown = ServiceState.DOWN if service.name in self.failing else service.state_for_clients
+            shown = shown_state(service, self.failing)
             states[service.name] = (shown.value, nodes[0] if len(nodes) == 1 else "")
         missing = "" if state is not None and state.resources else ServiceState.UNKNOWN.value
         states |= {name: (missing, "") for name, known in self._states.items() if name not in states and known[0]}

@@ -11,13 +11,13 @@ from pathlib import PurePosixPath
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy
-from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.listeners import PACEMAKER_UNIT
 from corotui.monitor.pacemaker_checks.corrections import parameter_step, remount_step
-from corotui.monitor.pacemaker_checks.failures import named_paths
+from corotui.monitor.pacemaker_checks.failures import named_paths, quotation
 from corotui.patterns import regex
 from corotui.stack.logs.last_errors import names_system_error
 
@@ -98,7 +98,7 @@ def _unusable_path(
             steps = [remedy.manual, parameter_step(subject.names[0], subject.config.parameters_in(path))]
             # The action has failed for its exit reason, which can be another fault than that of a logged path.
             if subject.exit_reason and path not in subject.exit_reason:
-                steps.insert(0, f'The agent reports "{excerpt(subject.exit_reason.rstrip(". "), _MAX_QUOTE)}".')
+                steps.insert(0, f"The agent reports {quotation(subject.exit_reason, _MAX_QUOTE)}.")
                 steps.append("Check that this also removes the agent's error.")
             return sentence, replace(remedy, manual=" ".join(filter(None, steps)))
     return None

@@ -85,9 +85,9 @@ def _is_replacement(context: DiagnosisContext, move: _Move) -> bool:
 def _replaced(context: DiagnosisContext, moves: Sequence[_Move]) -> Finding:
     names = list(dict.fromkeys(move.node for move in moves))
     listed = format_list(names, most=4)
-    verb = "has" if len(names) == 1 else "have"
+    has = "has" if len(names) == 1 else "have"
     # Nothing shows that the addresses are new. The node may have had them all along.
-    what = f"{listed} {verb} other addresses than corosync.conf lists, in the same networks."
+    what = f"{listed} {has} other addresses than corosync.conf lists, in the same networks."
     title = "put the present addresses in corosync.conf"
     if len(moves) == 1:
         what = f"{listed} has {moves[0].new}, but not {moves[0].old}, its address on link {moves[0].link}."
