@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from corotui.monitor.stability.assessment import stability_of
+from corotui.monitor.stability.lines import RingLines, RingSetup
 from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, RingPast, Stability
+from corotui.monitor.stability.requested_fencing import is_requested_fencing
 from tests.support.ring_logs import LOST, NOW, RING, formed
 from tests.support.stability import node_log
 
@@ -76,3 +78,11 @@ def test_other_loss_is_unplanned(fencer: list[tuple[float, str]]) -> None:
 def test_line_of_the_fencer_does_not_show_that_corosync_was_running() -> None:
     (loss,) = stability(request(102.0, "pacemaker-controld", "node2"), logged_by="node3").losses
     assert (loss.cause, loss.nodes) == (DisturbanceCause.NO_RESPONSE, ("node3",))
+
+
+def test_fencing_of_a_node_named_by_its_address_explains_no_other_node() -> None:
+    age, text = request(103.7, target="10.0.0.3")
+    log = node_log("node1", f"{NOW - age:.6f} node1 pacemaker-fenced[8]:  notice: {text}", NOW)
+    lines = RingLines(log.events, RingSetup({1: "10.0.0.1", 2: "10.0.0.2", 3: "10.0.0.3"}))
+    assert is_requested_fencing(lines, NOW - 100.0, ["10.0.0.3"])
+    assert not is_requested_fencing(lines, NOW - 100.0, ["10.0.0.2"])

@@ -17,6 +17,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.gap_log import note_gaps
 from corotui.cluster.gaps import QueryGap, ToolFailure, Topic
+from corotui.cluster.short_names import short_name
 from corotui.cluster.text import one_line
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.change_records import file_events, login_events, package_events
@@ -376,9 +377,9 @@ def _assemble(node: str, raw_logs: Sequence[RawLog]) -> tuple[NodeLogs, list[Log
     if not own_hosts:
         hosts = [line.host for log in raw_logs for line in log.lines]
         own_hosts = {node} if node in hosts else {max(set(hosts), key=hosts.count, default=node)}
-    short_names = {host.partition(".")[0] for host in own_hosts}
+    short_names = {short_name(host) for host in own_hosts}
     for log in raw_logs:
-        log.lines[:] = [replace(line, host=node) for line in log.lines if line.host.partition(".")[0] in short_names]
+        log.lines[:] = [replace(line, host=node) for line in log.lines if short_name(line.host) in short_names]
     found = assemble(raw_logs)
     return (found[0].logs, found[0].lines) if found else (NodeLogs(node), [])
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from math import inf
 from operator import attrgetter
 
+from corotui.cluster.short_names import short_name
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import quorum_losses, reformings
 from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval, series_in
@@ -304,10 +305,10 @@ def _is_provoked(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
 
 def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
     """True shortly after a failover test has announced a fault. Pacemaker's name for a node may have a domain."""
-    short_names = {node.partition(".")[0] for node in nodes}
-    known = {name.partition(".")[0] for name in lines.setup.names.values()}
+    short_names = {short_name(node) for node in nodes}
+    known = {short_name(name) for name in lines.setup.names.values()}
     for test in lines.find(LogKind.FAILOVER_TEST, at - 3 * lines.timeout(at) - _TEST_FAULT, at):
-        target = test.target.partition(".")[0]
+        target = short_name(test.target)
         if test.action in _TESTS_OF_NODES and (not nodes or target in short_names or target not in known):
             return True
     return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from corotui.cluster.short_names import short_name
 from corotui.monitor.stability.lines import RingLines
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -14,18 +15,14 @@ _LONGEST_FENCING = 300.0  # seconds from a request until its result, with a dela
 
 def is_requested_fencing(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
     """True if an operator's fencing of one of the nodes was in progress. Without nodes, that of any member counts."""
-    suspects = {_short(node) for node in nodes or lines.setup.names.values()}
+    # Pacemaker's name for a node may have a domain.
+    suspects = {short_name(node) for node in nodes or lines.setup.names.values()}
     for request in lines.find(LogKind.FENCE_REQUESTED, at - _LONGEST_FENCING, at):
-        if request.client != _OPERATORS_TOOL or _short(request.target) not in suspects:
+        if request.client != _OPERATORS_TOOL or short_name(request.target) not in suspects:
             continue
         if at <= _end_of_effects(lines, request) and not _follows_failure(lines, request):
             return True
     return False
-
-
-def _short(node: str) -> str:
-    """Pacemaker's name for a node may have a domain."""
-    return node.partition(".")[0]
 
 
 def _end_of_effects(lines: RingLines, request: LogEvent) -> float:
