@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
+
 from corotui.classes import dataclass
+from corotui.cluster.extent import Extent
+from corotui.cluster.short_names import comparable_name
 from corotui.stack.logs.model import LogEvent
 
 
@@ -35,3 +39,24 @@ class Statement:
     def is_negative(self) -> bool:
         """True if the statement says that something did not happen."""
         return False
+
+
+class DamageKind(Enum):
+    """What does not work. The comments give the subjects of the extent."""
+
+    MEMBERSHIP = auto()  # nodes, as `comparable_name` returns them
+    PACEMAKER = auto()  # the same
+    SERVICE = auto()  # resources
+    INSTANCE = auto()  # pairs of a resource and a node, as `instance_subject` returns them
+
+
+@dataclass(frozen=True, slots=True)
+class Damage:
+    """Something that an incident has broken or that is broken now, and for how long."""
+
+    kind: DamageKind
+    extent: Extent
+
+
+def instance_subject(resource: str, node: str) -> str:
+    return f"{resource} {comparable_name(node)}"
