@@ -12,6 +12,7 @@ from corotui.classes import dataclass
 from corotui.diagnosis.incidents.advice import find_prevention
 from corotui.diagnosis.incidents.background import logged_errors, with_background
 from corotui.diagnosis.incidents.changes import find_changes
+from corotui.diagnosis.incidents.damage import DamageFinder
 from corotui.diagnosis.incidents.downtime import service_downtime
 from corotui.diagnosis.incidents.episodes import QUIET, Episode, Signal, find_episodes
 from corotui.diagnosis.incidents.failover_tests import attribute_episode, attribute_interruption
@@ -104,6 +105,8 @@ def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
         incident = _incident(index, draft, events)
         incidents.append(with_background(index, incident, changes, logged_errors(index, draft.trigger)))
     incidents.sort(key=lambda incident: incident.start)
+    finder = DamageFinder(index)
+    incidents = [replace(incident, damage=finder.damage_of(incident)) for incident in incidents]
     incidents = [incident for incident in incidents if since is None or _lasted_until(incident) >= since]
     return IncidentReport(
         incidents=tuple(replace(incident, number=number) for number, incident in enumerate(incidents, 1)),

@@ -10,7 +10,8 @@ from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.evidence import Statement
+from corotui.cluster.dataclass_json import NOT_STORED
+from corotui.diagnosis.incidents.evidence import Damage, Statement
 from corotui.monitor.json_form import TRANSIENT
 from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
@@ -515,6 +516,19 @@ class KeptCause:
 
 
 @dataclass(frozen=True, slots=True)
+class Loop(Statement):
+    """The rounds of a fault that has kept recurring. The evidence has a line for the first and the latest rounds."""
+
+    count: int
+    first: float
+    last: float
+    nodes: tuple[str, ...]
+    """The nodes on which it occurred. Empty if the logs attribute it to no node."""
+    times: tuple[float, ...]
+    """When each round began, oldest first."""
+
+
+@dataclass(frozen=True, slots=True)
 class Incident:
     """One trigger and its consequences."""
 
@@ -543,6 +557,10 @@ class Incident:
     """What the machines were doing during a token loss or a timeout."""
     diagnosis: KeptCause | None = None
     """What the doctor found at the time. It outranks what the logs suggest."""
+    loop: Loop | None = None
+    """Set if the fault has kept recurring. The trigger and the changes are then those of the first round."""
+    damage: tuple[Damage, ...] = field(default=(), compare=False, repr=False, metadata=NOT_STORED)
+    """What it has broken, and until when."""
 
     @property
     def result_at(self) -> float:
