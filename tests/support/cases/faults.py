@@ -108,13 +108,13 @@ LASTING = (
 )
 
 # These scripts end at once, and leave a unit that repeats the fault.
-_REPEAT = '[ "$(hostname)" != "$NODE" ] || systemd-run --quiet --unit=chore sh -c'
+REPEAT = '[ "$(hostname)" != "$NODE" ] || systemd-run --quiet --unit=chore sh -c'
 INTERMITTENT = (
     CaseFault(
         "link-flaps",
         Reach.LINK,
         ("link-flaps", "interface-down"),
-        f"{_REPEAT} 'while :; do ip link set eth1 down; sleep 5; ip link set eth1 up; sleep 9; done'",
+        f"{REPEAT} 'while :; do ip link set eth1 down; sleep 5; ip link set eth1 up; sleep 9; done'",
         survives_boot=False,
         seconds=50.0,
     ),
@@ -122,7 +122,7 @@ INTERMITTENT = (
         "daemon-pauses",
         Reach.NODE,
         ("scheduling-pause", "daemon-hung"),
-        f"{_REPEAT} 'while :; do pkill -STOP -x corosync; sleep 6; pkill -CONT -x corosync; sleep 30; done'",
+        f"{REPEAT} 'while :; do pkill -STOP -x corosync; sleep 6; pkill -CONT -x corosync; sleep 30; done'",
         survives_boot=False,
         seconds=52.0,
     ),

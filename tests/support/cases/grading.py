@@ -73,7 +73,7 @@ def grade(case: RecordedCase, doctor: Document, status: Document) -> Grade:
         is_first,
         len(problems) == len(active) and all(any(_names(finding, item) for finding in problems) for item in active),
         not any(item["code"] in odd_codes and not is_cause(item) for item in blamed),
-        all(_is_observed(finding, case.before) or _is_observed(finding, case.after) for finding in claims),
+        all(is_observed(finding, case.before) or is_observed(finding, case.after) for finding in claims),
         _views_agree(case, doctor, status, has_problem=bool(problems)),
     )
 
@@ -101,7 +101,7 @@ def false_claims_without(case: RecordedCase, index: int) -> list[str]:
     for finding in case.replay("doctor", "--json", conversation=conversation.without(index)).document["findings"]:
         is_claim = finding["certain"] and finding["severity"] != "info" and finding["code"] not in _ABOUT_THE_PAST
         is_claim &= finding["code"] not in ("tool-hung", "pacemaker-unknown")  # these report the lost reply itself
-        is_true = (finding["code"], finding["node"]) in known or _is_observed(finding, case.before)
+        is_true = (finding["code"], finding["node"]) in known or is_observed(finding, case.before)
         if is_claim and not is_true and not any(_names(finding, item) for item in case.injections):
             claims.append(f"[{finding['code']}] {finding['what']}")
     return claims
@@ -112,7 +112,7 @@ def _names(finding: Document, injection: Injection) -> bool:
     return finding["code"] in fault.codes and (not fault.is_on_victim or finding["node"] in (injection.node, None))
 
 
-def _is_observed(finding: Document, truth: Truth) -> bool:
+def is_observed(finding: Document, truth: Truth) -> bool:
     """True if corosync's tools show the state that a finding reports. Any other claim counts as false."""
     nodes = [node for node in truth.nodes if finding["node"] in (node.name, None)]
     match finding["code"]:

@@ -87,7 +87,7 @@ def _choose(
     for fault in INTERMITTENT if course is Course.INTERMITTENT else LASTING:
         if (course is Course.OVER and not fault.can_end) or (fault.is_alone and not is_only):
             continue
-        if _is_possible(fault, cluster) and all(_are_distinct(fault, other.fault, cluster) for other in earlier):
+        if is_possible(fault, cluster) and all(_are_distinct(fault, other.fault, cluster) for other in earlier):
             candidates.setdefault(fault.reach, []).append(fault)
     if not candidates:
         return None
@@ -96,7 +96,7 @@ def _choose(
     return Injection(fault.name, "qnetd" if fault.name.startswith("qnetd") else victim, course)
 
 
-def _is_possible(fault: CaseFault, cluster: Scenario) -> bool:
+def is_possible(fault: CaseFault, cluster: Scenario) -> bool:
     match fault.reach:
         case Reach.LINK:
             return cluster.links > 1

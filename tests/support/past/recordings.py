@@ -44,16 +44,21 @@ class RecordedPast:
         if self.scenario.clock_ahead:
             conversation = _shifted(conversation, self.scenario.damaged_node, self.scenario.clock_ahead)
         command, *words = VIEWS[view]
-        with TemporaryDirectory(prefix="corotui-tests-case-") as folder:
-            Path(folder, HISTORY).parent.mkdir(mode=0o700)
-            for name, content in self.files.items():
-                Path(folder, name).write_bytes(base64.b64decode(content))
-            return replay(conversation, command, folder, *words, *options)
+        return replay_in_directory(self.files, conversation, command, *words, *options)
 
     def save(self, folder: Path) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         path = folder / f"{self.scenario.cluster.seed}.json.xz"
         path.write_bytes(lzma.compress(json.dumps(encode(self)).encode()))
+
+
+def replay_in_directory(files: Mapping[str, str], conversation: Conversation, command: str, *words: str) -> Answer:
+    """`files` are those of the cluster directory, in Base64."""
+    with TemporaryDirectory(prefix="corotui-tests-case-") as folder:
+        Path(folder, HISTORY).parent.mkdir(mode=0o700)
+        for name, content in files.items():
+            Path(folder, name).write_bytes(base64.b64decode(content))
+        return replay(conversation, command, folder, *words)
 
 
 def load_past(path: Path) -> RecordedPast:

@@ -10,8 +10,6 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
@@ -26,6 +24,7 @@ from tests.support.cases.truth import observe, settled
 from tests.support.nodes.cli_runner import corotui, on_all
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.ring_setup import inside
+from tests.support.past.console import OpenConsole
 from tests.support.past.observer import read_observers, start_observers
 from tests.support.past.recordings import HISTORY, VIEWS, RecordedPast
 from tests.support.past.scenarios import (
@@ -38,14 +37,13 @@ from tests.support.past.scenarios import (
     PastFault,
     PastScenario,
 )
-from tests.support.terminal import Terminal
 
 _LIMIT_RATE = """
 mkdir -p /etc/systemd/journald.conf.d
 printf '[Journal]\\nRateLimitIntervalSec=20s\\nRateLimitBurst=2\\n' >/etc/systemd/journald.conf.d/zz-limit.conf
 systemctl restart systemd-journald
 """
-_START = """
+START_STACK = """
 systemctl start corosync
 for unit in corosync-qdevice pacemaker; do ! systemctl -q is-enabled $unit 2>&- || systemctl start $unit; done
 """
@@ -53,39 +51,11 @@ _OPENING = 5.0  # seconds until a console has read the logs
 _CATCHING_UP = 14.0  # seconds until it has read the logs of a gap
 
 
-class _Console:
-    """The operator's console. Its terminal is read while this process waits."""
-
-    def __init__(self, directory: str) -> None:
-        self._directory = directory
-        self._terminal: Terminal | None = None
-
-    def open(self, seconds: float) -> None:
-        if self._terminal is None:
-            self._terminal = Terminal(self._directory)
-            self._terminal.wait_for("quorate")
-        self.signal(signal.SIGCONT)
-        self.during(partial(time.sleep, seconds))
-
-    def signal(self, number: int) -> None:
-        self._terminal.process.send_signal(number)
-
-    def close(self) -> None:
-        if self._terminal is not None:
-            self.signal(signal.SIGCONT)
-            self._terminal.hang_up()
-            self._terminal = None
-
-    def during(self, work: Callable[[], object]) -> None:
-        with ThreadPoolExecutor(1) as pool:
-            result = pool.submit(work)
-            if self._terminal is not None:
-                assert self._terminal.read(result.done, 600), self._terminal.screen.text
-        result.result()
-
-
 def record_past(scenario: PastScenario) -> RecordedPast:
-    with staged_cluster(scenario.cluster) as (practice, address), closing(_Console(str(practice.directory))) as console:
+    with (
+        staged_cluster(scenario.cluster) as (practice, address),
+        closing(OpenConsole(str(practice.directory))) as console,
+    ):
         assert corotui("facts", practice.directory).returncode == 0  # the console of a new directory waits for a key
         start_observers(practice)
         if scenario.damage is Damage.RATE_LIMITED:
@@ -106,7 +76,7 @@ def record_past(scenario: PastScenario) -> RecordedPast:
             inside(practice, scenario.damaged_node, f"{ERASE_JOURNAL}; systemd-run -q --wait true")
         console.open(_CATCHING_UP)
         console.close()
-        files = _directory(practice)
+        files = directory_files(practice)
         conversations = {}
         for view, (command, *words) in VIEWS.items():
             conversations[view] = record(command, practice.directory, *words, "--json")[1]
@@ -145,7 +115,7 @@ def _recover(practice: PracticeCluster, address: str, stack: Stack) -> None:
         with suppress(CorotuiError, AssertionError):
             practice_clusters.heal(name=practice.name)
             if not all(node.runs_corosync for node in observe(practice).nodes) or stack is not Stack.PLAIN:
-                on_all(practice, _START)
+                on_all(practice, START_STACK)
             if stack in (Stack.FENCED, Stack.UNFENCED):
                 running_resources(practice, "node1", [node.name for node in practice.nodes])
         truth = settled(practice, address, calm=8.0 if stack is Stack.PLAIN else 14.0)
@@ -154,11 +124,11 @@ def _recover(practice: PracticeCluster, address: str, stack: Stack) -> None:
     raise AssertionError(truth)
 
 
-def _directory(practice: PracticeCluster) -> dict[str, str]:
+def directory_files(practice: PracticeCluster) -> dict[str, str]:
+    """Return the settings and the history in Base64. A console may be writing the history."""
     contents = {name: (practice.directory / name).read_bytes() for name in ("cluster.toml", "corosync.conf")}
     with closing(sqlite3.connect(practice.directory / HISTORY)) as database:
-        database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
-    contents[HISTORY] = (practice.directory / HISTORY).read_bytes()
+        contents[HISTORY] = database.serialize()
     return {name: base64.b64encode(content).decode() for name, content in contents.items()}
 
 

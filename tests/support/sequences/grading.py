@@ -1,0 +1,273 @@
+"""Checks the two properties of a sequence, and the agreement of the views, for each of its faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import pairwise
+
+from tests.support.cases.faults import Reach
+from tests.support.cases.grading import is_observed
+from tests.support.cases.scenarios import Course
+from tests.support.sequences.answers import TOLERANCE, Answers, Cause, Incident, Verdict, View, answers_of, incidents_of
+from tests.support.sequences.recordings import RecordedSequence, RecordedStep
+
+_NO_CAUSE = ("unknown", "settling", "pacemaker-unknown", "unreachable")
+"""The findings and triggers that claim no cause."""
+_OF_LOAD = ("node-slow", "tool-hung")
+"""The findings about the machine on which the practice nodes run."""
+_SYMPTOMS = {
+    Reach.NODE: ("node-offline", "node-unclean", "pacemaker-not-joined", "member-missing"),
+    Reach.LINK: ("link-down",),
+    Reach.PACEMAKER: ("node-offline", "pacemaker-not-joined", "resource-stopped"),
+}
+"""The findings that are true of a fault with this reach, but vaguer than its cause."""
+
+
+class Property(StrEnum):
+    AS_ALONE = "as alone"
+    """The fault gets the cause and the step that it gets alone, or a vaguer answer."""
+    STAYS = "cause stays"
+    """Once its incidents have ended, no later answer of `why` gives them another cause."""
+    AGREE = "views agree"
+    """No view names another cause or node than the doctor, or calls healthy what another calls broken."""
+
+
+@dataclass(frozen=True)
+class StepGrade:
+    number: int
+    misses: Mapping[Property, list[str]]
+    notes: tuple[str, ...]
+    """What limits the grade."""
+
+
+@dataclass(frozen=True)
+class Observed:
+    """A fault, with the answers while it lasted."""
+
+    recorded: RecordedStep
+    answers: Answers
+
+    @property
+    def incidents(self) -> list[Incident]:
+        return _incidents_of(self.recorded, self.answers.incidents)
+
+
+References = Mapping[tuple[str, str], Observed]
+"""The answers to single faults, by the stack and the name of the fault."""
+
+
+def observed_alone(sequences: Sequence[RecordedSequence]) -> References:
+    found = {}
+    for sequence in sequences:
+        (recorded,) = sequence.steps
+        found[sequence.cluster.stack, recorded.step.name] = Observed(recorded, answers_of(recorded.during))
+    return found
+
+
+def grade(sequence: RecordedSequence, alone: References) -> list[StepGrade]:
+    steps = sequence.steps
+    answers = [answers_of(recorded.during) for recorded in steps]
+    repaired = [incidents_of(recorded.repaired) if recorded.repaired else None for recorded in steps]
+    references = {name: found for (stack, name), found in alone.items() if stack == sequence.cluster.stack}
+    grades = []
+    for index, recorded in enumerate(steps):
+        active = steps[index - recorded.step.overlaps : index + 1]
+        moment = _Moment(active, answers[index], references)
+        last = index if recorded.repaired else index + 1
+        later = {f"step {other + 1}": answers[other].incidents for other in range(last + 1, len(steps))}
+        later |= {f"repair {other + 1}": repaired[other] for other in range(last + 1, len(steps)) if repaired[other]}
+        until = steps[last].began if last > index else float("inf")
+        ended = [item for item in repaired[last] if recorded.began <= item.start + TOLERANCE < until]
+        misses = {
+            Property.AS_ALONE: list(moment.differences()),
+            Property.STAYS: list(_changed_causes(ended, later)),
+            Property.AGREE: list(moment.disagreements()),
+        }
+        notes = [f"not recorded: {query}" for query in answers[index].unrecorded]
+        if recorded.step.name not in references:
+            notes.append("this fault has no recording alone")
+        notes += [f"{node} was lost without a fault of its own" for node in _bystanders_lost(sequence, active)]
+        grades.append(StepGrade(index + 1, misses, tuple(notes)))
+    return grades
+
+
+def _bystanders_lost(sequence: RecordedSequence, active: Sequence[RecordedStep]) -> set[str]:
+    """Return the nodes that the observers have lost although nothing was done to them, as on an overloaded machine."""
+    victims = {item.step.node for item in active if item.step.fault.case.reach is Reach.NODE}
+    lost = set()
+    for witness, states in sequence.observations.items():
+        for before, state in pairwise(states):
+            if witness not in victims and state.members and active[0].began <= state.at <= active[-1].during.at:
+                lost.update(set(before.members) - set(state.members) - victims)
+    return lost
+
+
+def _changed_causes(ended: Sequence[Incident], later: Mapping[str, Sequence[Incident]]) -> Iterator[str]:
+    for incident in ended:
+        for moment, incidents in later.items():
+            # A loop may absorb the incident, so it need not keep its own start.
+            covering = [item for item in incidents if item.start - TOLERANCE <= incident.start <= item.end + TOLERANCE]
+            if incident.cause not in [item.cause for item in covering]:
+                yield f"{incident.cause} has become {[item.cause for item in covering]} at {moment}"
+                break
+
+
+def _incidents_of(recorded: RecordedStep, incidents: Sequence[Incident]) -> list[Incident]:
+    """Return the incidents that have happened to the fault's node or resource since it began."""
+    step = recorded.step
+    found = []
+    for incident in incidents:
+        if step.fault.resource:
+            is_about = incident.subject == step.fault.resource
+        else:
+            is_about = step.node in incident.nodes and incident.trigger.code != "resource-failed"
+        if is_about and incident.end >= recorded.began:
+            found.append(incident)
+    return found
+
+
+def _is_on_victim(cause: Cause, recorded: RecordedStep) -> bool:
+    step = recorded.step
+    return not step.fault.case.is_on_victim or not cause.nodes or step.node in cause.nodes
+
+
+@dataclass(frozen=True)
+class _Moment:
+    """The answers while one or two faults are active. The last fault is the one that is graded."""
+
+    active: Sequence[RecordedStep]
+    answers: Answers
+    alone: Mapping[str, Observed]
+
+    # The same as alone, or vaguer
+
+    def differences(self) -> Iterator[str]:
+        answers = self.answers
+        views = [("the header", view) for view in answers.headers]
+        for name, view in (*views, ("status", answers.status), ("the doctor", answers.doctor)):
+            for cause in view.causes:
+                if not self._is_cause(cause) and not self._is_vaguer(cause):
+                    yield f"{name} names {cause}"
+        yield from self._missing_problems()
+        yield from self._different_step()
+        for recorded in self.active:
+            yield from self._different_incidents(recorded)
+        victims = {item.step.node for item in self.active}
+        has_resource = any(item.step.fault.resource for item in self.active)
+        for effect in answers.effects:
+            if effect.code == "incident" and not has_resource and not victims.issuperset(effect.nodes):
+                yield f"the doctor calls {effect} an effect"
+
+    def _is_cause(self, cause: Cause) -> bool:
+        return any(self._names(cause, recorded) for recorded in self.active)
+
+    def _names(self, cause: Cause, recorded: RecordedStep) -> bool:
+        codes = set(recorded.step.fault.case.codes)
+        if reference := self.alone.get(recorded.step.name):
+            codes.update(item.code for item in reference.answers.doctor.causes)
+        return cause.code in codes and _is_on_victim(cause, recorded)
+
+    def _is_vaguer(self, cause: Cause) -> bool:
+        """True if it claims no cause, or only a state that corosync's tools have shown too."""
+        if cause.code in (*_NO_CAUSE, *_OF_LOAD):
+            return True
+        for recorded in self.active:
+            if cause.code in _SYMPTOMS[recorded.step.fault.case.reach] and _is_on_victim(cause, recorded):
+                return True
+        finding = {"code": cause.code, "node": next(iter(cause.nodes), None)}
+        snapshot = self.active[-1].during
+        return is_observed(finding, snapshot.before) or is_observed(finding, snapshot.after)
+
+    def _missing_problems(self) -> Iterator[str]:
+        """Silence is not a vaguer answer. A fencing ends some faults, at a moment that differs between runs."""
+        causes = self.answers.doctor.causes
+        snapshot = self.active[-1].during
+        for recorded in self.active:
+            fault = recorded.step.fault
+            reference = self.alone.get(fault.name)
+            is_problem = reference.answers.doctor.causes if reference else fault.course is not Course.OVER
+            is_over = fault.case.reach is Reach.NODE and fault.course is Course.LASTING
+            is_over = is_over and snapshot.after.node(recorded.step.node).members == len(snapshot.after.nodes)
+            has_vaguer = any(self._is_vaguer(cause) for cause in causes)
+            if is_problem and not is_over and not has_vaguer and not any(self._names(c, recorded) for c in causes):
+                yield f"the doctor has no problem for {fault.name}"
+
+    def _different_step(self) -> Iterator[str]:
+        advice = self.answers.advice
+        if advice.is_wait and all(item.step.fault.course is Course.INTERMITTENT for item in self.active):
+            yield "the step in a loop is to wait"
+        if advice.finding is None:
+            return
+        references = [self.alone[item.step.name].answers.advice for item in self.active if item.step.name in self.alone]
+        actions = {item.action for item in references if item.finding and item.finding.code == advice.finding.code}
+        if actions and advice.action and advice.action not in actions:
+            yield f"the step is '{advice.action}', and alone {sorted(actions)}"
+        elif not actions and not self._is_cause(advice.finding) and not self._is_vaguer(advice.finding):
+            yield f"the step is for {advice.finding}"
+
+    def _different_incidents(self, recorded: RecordedStep) -> Iterator[str]:
+        fault = recorded.step.fault
+        incidents = _incidents_of(recorded, self.answers.incidents)
+        reference = self.alone.get(fault.name)
+        alone = reference.incidents if reference else []
+        if not incidents and (alone if reference else fault.triggers):
+            yield f"why has no incident for {fault.name}"
+        if len(incidents) > 1 and fault.course is Course.INTERMITTENT:
+            yield f"why has {len(incidents)} incidents for the loop {fault.name}"
+        for incident in incidents:
+            is_true = incident.trigger.code in (*fault.triggers, *_NO_CAUSE)
+            if not is_true or not _is_on_victim(incident.trigger, recorded):
+                yield f"why gives {fault.name} the trigger {incident.trigger} {incident.subject}".rstrip()
+            elif fault.daemon and incident.subject not in (fault.daemon, ""):
+                yield f"why blames {incident.subject} for {fault.name}"
+            if incident.diagnosis and not self._names(incident.diagnosis, recorded):
+                yield f"why gives {fault.name} the diagnosis {incident.diagnosis}"
+
+    # The views agree
+
+    def disagreements(self) -> Iterator[str]:
+        answers = self.answers
+        yield from self._differences_from_doctor("status", answers.status)
+        # The commands take seconds, in which the header can change. One of its texts must fit.
+        of_headers = [list(self._differences_from_doctor("the header", view)) for view in answers.headers]
+        yield from min(of_headers, key=len)
+        current = [item for recorded in self.active for item in _incidents_of(recorded, answers.incidents)]
+        selected = next((item for item in answers.incidents if item.is_selected), None)
+        if answers.doctor.causes and current and selected not in current:
+            yield f"why explains {selected and selected.cause}, which is not the present problem"
+        for incident in current:
+            diagnosis = incident.diagnosis
+            if diagnosis and self._contradicts_doctor(diagnosis):
+                yield f"why names {diagnosis}, and the doctor {self._doctor_causes}"
+
+    def _differences_from_doctor(self, name: str, view: View) -> Iterator[str]:
+        doctor = self.answers.doctor
+        # Between two failures of a loop, "unstable" and "failed earlier" are that loop.
+        is_loop = any(item.step.fault.course is Course.INTERMITTENT for item in self.active)
+        calm = {Verdict.HEALTHY} if is_loop else {Verdict.HEALTHY, Verdict.RECOVERED}
+        verdicts = {view.verdict, doctor.verdict}
+        if Verdict.BROKEN in verdicts and verdicts & calm:
+            yield f"{name} says {view.verdict.name.lower()}, and the doctor {doctor.verdict.name.lower()}"
+        for cause in view.causes:
+            if not any(_is_same(cause, other) for other in doctor.causes):
+                yield f"{name} names {cause}, and the doctor {self._doctor_causes}"
+        if view.verdict is Verdict.BROKEN and view.nodes and doctor.nodes and view.nodes.isdisjoint(doctor.nodes):
+            yield f"{name} names {sorted(view.nodes)}, and the doctor {sorted(doctor.nodes)}"
+
+    def _contradicts_doctor(self, diagnosis: Cause) -> bool:
+        """`why` keeps a cause that has ended. So only another cause on the same node is a contradiction."""
+        rivals = [cause for cause in self.answers.doctor.causes if set(cause.nodes) & set(diagnosis.nodes)]
+        rivals = [cause for cause in rivals if not self._is_vaguer(cause)]
+        return bool(rivals) and not any(_is_same(diagnosis, cause) for cause in rivals)
+
+    @property
+    def _doctor_causes(self) -> str:
+        return ", ".join(map(str, self.answers.doctor.causes)) or "nothing"
+
+
+def _is_same(first: Cause, second: Cause) -> bool:
+    if first.code != second.code:
+        return False
+    return not first.nodes or not second.nodes or not set(first.nodes).isdisjoint(second.nodes)
