@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from corotui.diagnosis.doctor.assess.stored.for_incidents import EARLY_DIAGNOSIS, with_kept_causes
+from corotui.diagnosis.doctor.assess.stored.for_incidents import CLOCK_ERROR, with_kept_causes
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.directory.directory import Directory
 from corotui.monitor.history.store import latest_events
@@ -17,5 +17,5 @@ async def with_diagnoses(report: IncidentReport, directory: Directory, shown: Se
     starts = [*(item.start for item in report.incidents), *(item.first for item in report.link_failures)]
     if not starts:
         return report
-    stored = await asyncio.to_thread(latest_events, directory, min(starts) - EARLY_DIAGNOSIS)
+    stored = await asyncio.to_thread(latest_events, directory, min(starts) - CLOCK_ERROR)
     return with_kept_causes(report, (*stored, *shown))

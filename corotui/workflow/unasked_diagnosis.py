@@ -18,14 +18,10 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ignore_event
-from corotui.cluster.finding import TRANSIENT_CODES, UNEXPLAINED, Finding, FindingKey, Severity
-from corotui.cluster.phrasing import excerpt
-from corotui.cluster.text import outgoing_text
 from corotui.directory.directory import Directory
 from corotui.errors import is_known_error, known_errors
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, Symptoms, symptoms_of
-from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import RECENT as LAST_HOUR
 from corotui.workflow.node_shells import NodeShells
@@ -33,10 +29,9 @@ from corotui.workflow.operations import Operations
 
 if TYPE_CHECKING:
     from corotui.diagnosis.doctor.guidance import Diagnosis
+    from corotui.workflow.announcements import Announcements
 
 _WORK = "the automatic diagnosis"
-_MAX_EVENTS = 5  # for one diagnosis
-_MAX_TEXT = 400  # characters
 
 
 @dataclass
@@ -52,8 +47,7 @@ class UnaskedDiagnosis(Operations):
     """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
     _healthy_at: float = field(default=-inf, init=False)
     _seen: Diagnosis | None = field(default=None, init=False)
-    _announced: dict[FindingKey, bool] = field(default_factory=dict, init=False)
-    """The problems that have had an event and have lasted since, and whether that event had the next step."""
+    _announcements: Announcements | None = field(default=None, init=False)
 
     async def added_to(self, changes: AsyncGenerator[Ring | RingEvent, None]) -> AsyncGenerator[Ring | RingEvent, None]:
         """Yield the changes, and the events of the diagnoses. The caller must store each Ring in the state."""
@@ -83,7 +77,7 @@ class UnaskedDiagnosis(Operations):
         diagnosis = self.state.diagnosis
         if not symptoms and (self._tried[0] or (diagnosis is not None and diagnosis.symptoms)):
             self._tried = (symptoms, 0.0)
-            self._announced.clear()
+            self._announcements = None
             self.store.update(diagnosis=None)
         if not self._is_undisturbed(ring):
             if self._task is not None:
@@ -140,40 +134,10 @@ class UnaskedDiagnosis(Operations):
         diagnosis = self.state.diagnosis
         if diagnosis is None or diagnosis is self._seen or not diagnosis.is_complete:
             return []
-        earlier = set() if self._seen is None else {finding.key for finding in self._seen.problems}
+        from corotui.workflow.announcements import Announcements  # a healthy cluster never needs it
+
         self._seen = diagnosis
         self._tried = (diagnosis.symptoms, time.monotonic())
-        # A problem can be missing from one diagnosis, for example while Pacemaker is busy.
-        lasting = earlier.union(finding.key for finding in diagnosis.problems)
-        self._announced = {key: had_step for key, had_step in self._announced.items() if key in lasting}
-        events = []
-        for finding in diagnosis.problems[:_MAX_EVENTS]:
-            is_transient = finding.code in TRANSIENT_CODES and finding.code != UNEXPLAINED
-            # Evidence from a cluster that was changing can mislead. A flapping one is always changing, so two
-            # diagnoses that agree count too, and so does a certain cause that the overview still shows.
-            is_reliable = diagnosis.is_about(ring) or (finding.key in earlier and bool(symptoms_of(ring)))
-            is_reliable = is_reliable or (finding.certain and finding in diagnosis.lasting_causes(ring))
-            step = diagnosis.guidance.step_for(finding)
-            is_new = finding.key not in self._announced or (bool(step) and not self._announced[finding.key])
-            if is_reliable and is_new and not is_transient:
-                self._announced[finding.key] = bool(step)
-                events.append(diagnosed_event(finding, step))
-        return events
-
-
-def diagnosed_event(finding: Finding, step: str) -> RingEvent:
-    """Return the event for a problem. The history stores its texts, so their secrets are removed."""
-    from corotui.diagnosis.doctor.assess.stored.for_incidents import kept_cause  # a healthy cluster never needs it
-
-    kept = kept_cause(finding, time.time())
-    is_partial = finding.severity is not Severity.ERROR and bool(finding.links)
-    fields = EventFields(
-        nodes=kept.nodes,
-        link=finding.links[0] if is_partial else None,
-        evidence=kept.proof or None,
-        code=finding.code,
-        title=kept.title,
-        is_certain=finding.certain,
-        next_step=excerpt(outgoing_text(step), _MAX_TEXT) or None,
-    )
-    return RingEvent(kept.at, EventKind.DIAGNOSED, finding.severity, finding.node, fields)
+        if self._announcements is None:
+            self._announcements = Announcements()
+        return self._announcements.events_for(diagnosis, ring)

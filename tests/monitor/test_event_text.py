@@ -17,7 +17,7 @@ from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.model import RingEvent
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import CheckTracker
-from corotui.workflow.unasked_diagnosis import diagnosed_event
+from corotui.workflow.announcements import diagnosed_event
 from tests.support import overviews
 from tests.support.console_states import FIREWALL
 from tests.support.event_scenarios import released_form, scenarios

@@ -221,7 +221,7 @@ async def test_bug_in_the_diagnosis_is_reported_once_and_monitoring_continues(sc
 @pytest.mark.parametrize(
     "function",
     [
-        "corotui.workflow.unasked_diagnosis.diagnosed_event",
+        "corotui.workflow.announcements.diagnosed_event",
         "corotui.workflow.ring.fill_last_gap",
         "corotui.workflow.log_events.LogEventReader.read",
         "corotui.monitor.history.record.make_sample",

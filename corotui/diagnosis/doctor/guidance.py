@@ -8,6 +8,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
+from corotui.cluster.extent import moment
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
@@ -17,6 +18,7 @@ from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
+from corotui.monitor.stability.lasting import has_lasted
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -166,8 +168,12 @@ class Diagnosis:
         return any(view.reachable and view.taken_at > missed.get(view.name, inf) for view in ring.nodes)
 
     def lasting_causes(self, ring: Ring) -> list[Finding]:
-        """Return the problems that say more than the monitor does, and whose nodes still have a symptom."""
-        return [finding for finding in self.problems if explains_more(finding.code, finding.node, ring)]
+        """Return the problems that say more than the monitor does, and whose nodes still have the same fault."""
+        causes = [finding for finding in self.problems if explains_more(finding.code, finding.node, ring)]
+        if self.is_about(ring) or ring.stability is None:
+            return causes
+        past = ring.stability.past
+        return [cause for cause in causes if has_lasted(moment(self.at, [cause.node or ""]), past)]
 
     def replaces(self, earlier: Diagnosis | None, ring: Ring | None) -> bool:
         """False for a preliminary result that would only take a known cause off the screen."""

@@ -11,6 +11,13 @@ from corotui.cluster.subject import Part, subjects_on
 
 OF_RESOURCES = frozenset({Part.RESOURCE, Part.REDUNDANCY, Part.SERVICE})
 """The parts that belong to a resource or a service, and not to a node."""
+COMING_AND_GOING = frozenset(
+    {
+        *(Part.LINK_STABILITY, Part.DELIVERY, Part.QUEUE, Part.LATENCY, Part.PACKET_SIZE),
+        *(Part.SCHEDULING, Part.CPU_QUOTA, Part.LOAD, Part.RESTARTS),
+    }
+)
+"""The parts whose faults can cut a node off for a while, and then let it return."""
 
 
 def recorded_finding(code: str, nodes: Sequence[str] = (), links: tuple[int, ...] = ()) -> Finding:

@@ -193,6 +193,8 @@ class EventFields:
     """The doctor's human-readable next step."""
     evidence: str | None = None
     """The first piece of evidence for a diagnosed problem."""
+    since: float | None = None
+    """When the diagnosis began, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)

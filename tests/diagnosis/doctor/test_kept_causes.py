@@ -7,6 +7,9 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import CHANGED, Evidence, Finding, Severity
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.doctor.assess.stored.for_incidents import kept_cause, with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
@@ -14,7 +17,8 @@ from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.diagnosis.incidents.model import PreventionKind, UnknownKind
 from corotui.diagnosis.incidents.text import cause_text, short_cause
 from corotui.monitor.events.kinds import EventKind
-from corotui.workflow.unasked_diagnosis import diagnosed_event
+from corotui.monitor.model import RingEvent
+from corotui.workflow.announcements import diagnosed_event
 from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, RULE, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, ISOLATED, PLANNED_STOP, RETURNED
 from tests.support.incident_logs import START, log_set, shifted
@@ -123,3 +127,61 @@ def test_cause_of_a_fencing_is_not_replaced_by_the_boot_that_follows(code: str) 
     found = ((replace(FIREWALL, code=code), 106), (replace(FIREWALL, code="start-blocked"), 120))
     events = [replace(diagnosed_event(finding, ""), at=START + at) for finding, at in found]
     assert with_kept_causes(analyse(log_set(ISOLATED + RETURNED)), events).incidents[0].diagnosis.code == code
+
+
+def looked(*found: tuple[str, float, float]) -> list[RingEvent]:
+    """Each diagnosis has its code, its beginning and its end."""
+    events = []
+    for code, since, until in found:
+        event = diagnosed_event(replace(FIREWALL, code=code), "", START + since)
+        events.append(replace(event, at=START + until))
+    return events
+
+
+def causes(log: str, *found: tuple[str, float, float]) -> list[tuple[str, bool] | None]:
+    incidents = with_kept_causes(analyse(log_set(log)), looked(*found)).incidents
+    return [item.diagnosis and (item.diagnosis.code, item.diagnosis.is_trigger) for item in incidents]
+
+
+def test_rule_that_was_made_after_a_fenced_node_had_returned_explains_nothing() -> None:
+    (fenced,) = diagnosed_incidents(ISOLATED + RETURNED)
+    later = fenced.end - START + 60
+    assert causes(ISOLATED + RETURNED, ("host-firewall", later, later + 5)) == [None]
+
+
+def test_fault_that_is_found_only_after_the_reset_is_not_its_cause() -> None:
+    (fenced,) = diagnosed_incidents(ISOLATED)
+    later = fenced.result_at - START + 30
+    assert causes(ISOLATED, ("authkey-differs", later, later + 5)) == [("authkey-differs", False)]
+
+
+@pytest.mark.parametrize(
+    ("first", "expected"), [("silent-drop", ("silent-drop", True)), ("unknown", ("authkey-differs", False))]
+)
+def test_wrong_repair_does_not_become_the_cause(first: str, expected: tuple[str, bool]) -> None:
+    assert causes(CUT_OFF, (first, 104, 110), ("authkey-differs", 200, 205)) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("since", "until", "expected"),
+    [(130, 142, [True, False]), (136, 150, [False, False]), (149, 155, [False, True])],
+    ids=["began before the repair", "spans both faults", "began with the second"],
+)
+def test_diagnosis_goes_to_one_of_two_faults_that_are_seconds_apart(since, until, expected) -> None:
+    stopped = """
+        146 b corosync [MAIN  ] Node was shut down by a signal
+        147 ac corosync [TOTEM ] A new membership (1.16) was formed. Members left: 2
+    """
+    found = causes(CUT_OFF + REJOINED + stopped, ("host-firewall", since, until))
+    assert [cause is not None for cause in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("log", "is_effect"),
+    [(CUT_OFF, True), (CUT_OFF + REJOINED, False)],
+    ids=["still away", "has rejoined"],
+)
+def test_incident_that_is_over_is_no_effect_of_a_present_problem(log: str, is_effect: bool) -> None:
+    findings = with_incidents([FIREWALL], diagnosed_incidents(log), START + 230)
+    (incident,) = [finding for finding in assess_findings(findings) if finding.code == "incident"]
+    assert (incident.role is Role.EFFECT) is is_effect

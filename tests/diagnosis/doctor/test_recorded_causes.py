@@ -16,7 +16,16 @@ from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import Interval, IntervalKind, Period, RingPast, Stability
+from corotui.monitor.stability.model import (
+    Disturbance,
+    DisturbanceKind,
+    Interval,
+    IntervalKind,
+    Period,
+    RingPast,
+    Stability,
+)
+from corotui.workflow.announcements import Announcements
 from tests.support import console_states
 from tests.support.states import NAMES, NOW
 
@@ -72,7 +81,58 @@ def test_cause_is_dropped_once_the_ring_is_healthy():
     assert recorded_causes([EVENT], replace(ring_with(), healthy=True)) == []
 
 
-@pytest.mark.parametrize(("seconds", "is_kept"), [(6, False), (300, True)])
-def test_packet_loss_is_dropped_if_its_cause_was_found_moments_later(seconds, is_kept):
-    loss = replace(EVENT, at=AT - seconds, fields=replace(EVENT.fields, code="packet-loss"))
-    assert recorded_causes([loss, EVENT], ring_with()) == [loss] * is_kept + [EVENT]
+def diagnosed(code, at, node="node3", since=None):
+    return replace(EVENT, at=at, node=node, fields=replace(EVENT.fields, code=code, since=since or at - 5))
+
+
+@pytest.mark.parametrize("seconds", [6, 300])
+def test_later_diagnosis_of_a_node_replaces_the_earlier_one(seconds):
+    rule = diagnosed("host-firewall", AT)
+    assert recorded_causes([diagnosed("packet-loss", AT - seconds), rule], ring_with()) == [rule]
+    assert recorded_causes([rule, diagnosed("node-unreachable", AT + seconds)], ring_with()) == []
+
+
+def test_causes_of_one_diagnosis_or_of_other_nodes_stay():
+    events = [
+        diagnosed("host-firewall", AT, since=AT - 5),
+        diagnosed("authkey-differs", AT + 0.001, since=AT - 5),
+        diagnosed("authkey-differs", AT + 100, "node2"),
+        diagnosed("resource-failed", AT + 200),
+    ]
+    assert recorded_causes(events, ring_with()) == events[:2]
+
+
+def test_cause_is_dropped_if_its_node_recovered_while_the_doctor_was_working():
+    ring = ring_with(membership(("node3",), AT - 60), membership(NAMES, AT - 2), membership(("node3",), AT + 5))
+    assert recorded_causes([diagnosed("host-firewall", AT)], ring) == []
+
+
+def test_cause_is_not_about_a_loss_that_began_later():
+    """The log of the lost node is unread, so only the others show when it left."""
+    ring = ring_with()
+    loss = Disturbance(DisturbanceKind.ABSENCE, AT + 40, None, ("node3",))
+    ring = replace(ring, stability=replace(ring.stability, past=RingPast(disturbances=(loss,))))
+    assert recorded_causes([diagnosed("packet-loss", AT)], ring) == []
+    problem = Finding(Severity.ERROR, "packet-loss", "Packets are lost.", "node3", role=Role.PROBLEM, basis=SEEN)
+    assert Diagnosis(AT, frozenset(), (problem,)).lasting_causes(ring) == []
+    assert Diagnosis(AT + 38, frozenset(), (problem,)).lasting_causes(ring) == [problem]
+
+
+def test_cause_is_recorded_again_for_the_next_fault_of_its_node(monkeypatch):
+    rule = Finding(Severity.ERROR, "host-firewall", "A rule drops packets.", "node3", role=Role.PROBLEM, basis=SEEN)
+    key = replace(rule, code="authkey-differs")
+    announcements = Announcements()
+
+    def recorded(at, ring, *problems):
+        monkeypatch.setattr("time.time", lambda: at + 5)
+        events = announcements.events_for(Diagnosis(at, symptoms_of(ring), problems, is_complete=True), ring)
+        return [event.fields.code for event in events]
+
+    lost = ring_with(membership(("node3",), AT - 10))
+    again = ring_with(membership(("node3",), AT - 10), membership(NAMES, AT + 50), membership(("node3",), AT + 60))
+    assert recorded(AT, lost, rule) == ["host-firewall"]
+    assert recorded(AT + 20, lost, rule) == []
+    assert recorded(AT + 61, again, rule) == ["host-firewall"]
+    assert recorded(AT + 80, again, rule, key) == ["authkey-differs"]
+    assert recorded(AT + 100, again, rule) == []
+    assert recorded(AT + 120, again, rule) == ["host-firewall"]

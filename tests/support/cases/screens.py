@@ -11,10 +11,10 @@ from functools import partial
 import pytest
 
 from corotui.monitor.diagnosis_trigger import symptoms_of
+from corotui.workflow.announcements import diagnosed_event
 from corotui.workflow.doctor import Doctor
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.status import StatusQuery
-from corotui.workflow.unasked_diagnosis import diagnosed_event
 from tests.support.cases.recordings import RecordedCase
 from tests.support.open_console import Console, console
 

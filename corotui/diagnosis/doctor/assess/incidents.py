@@ -8,18 +8,19 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.cluster.basis import REPORTED, SEEN, inferred
+from corotui.cluster.extent import Extent, belongs_to, lasting, moment
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
-from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.assess.stored.for_incidents import failed_subjects
 from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.checks.quorum import RESTARTS
 from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
-from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.diagnosis.doctor.parts import COMING_AND_GOING, affected_nodes
 from corotui.diagnosis.incidents.change_text import error_text
 from corotui.diagnosis.incidents.downtime_text import downtime_text
+from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.model import (
     Confidence,
     DowntimeEnding,
@@ -43,11 +44,6 @@ RECENT: Final = 24 * 3600
 _MAX_LISTED = 5
 _COMPARE_TIMES = "Compare that time with the logs of the hypervisor or BMC, and of the switches."
 _SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
-_COMING_AND_GOING = (
-    *(Part.LINK_STABILITY, Part.DELIVERY, Part.QUEUE, Part.LATENCY, Part.PACKET_SIZE),
-    *(Part.SCHEDULING, Part.CPU_QUOTA, Part.LOAD, Part.RESTARTS),
-)
-"""The parts whose faults can cut a node off for a while, and then let it return."""
 _STOPS = (
     IncidentKind.PLANNED_STOP,
     IncidentKind.PLANNED_REBOOT,
@@ -106,7 +102,9 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     findings = list(_without_requested_losses(findings, incidents, now))
     recent = [incident for incident in incidents if _is_failure(incident) and incident.end >= now - RECENT]
     recent = [incident for incident in recent if not any(_is_reported(incident, finding) for finding in findings)]
-    onsets = [incident for incident in recent if _is_onset(incident, incidents, findings)]
+    extents = dict(zip(map(id, incidents), fault_extents(incidents), strict=True))
+    latest = [incident for incident in recent if all(_latest(incidents, node) is incident for node in incident.nodes)]
+    onsets = [incident for incident in latest if _is_onset(incident, extents[id(incident)], findings, now)]
     findings += map(_onset_finding, onsets)
     recent = [incident for incident in recent if incident not in onsets]
     if not recent:
@@ -121,23 +119,23 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     return (_recent_finding(recent), *explained)
 
 
-def _is_onset(incident: Incident, incidents: Sequence[Incident], findings: Sequence[Finding]) -> bool:
-    """True if nothing has happened to the incident's nodes since, and a current finding explains it."""
-    if any(_latest(incidents, node) is not incident for node in incident.nodes) or not failed_subjects(incident):
-        return False
-    if incident.kind in _RESETS and incident.has_rejoined:
+def _is_onset(incident: Incident, extent: Extent, findings: Sequence[Finding], now: float) -> bool:
+    """True if a current finding explains the incident, and their times fit."""
+    if not failed_subjects(incident):
         return False
     onset = _onset_finding(incident)
-    return any(_can_have_begun(finding, incident) and explains(finding, onset) for finding in findings)
+    for finding in findings:
+        if explains(finding, onset) and belongs_to(_extent_of(finding, incident, now), extent):
+            return True
+    return False
 
 
-def _can_have_begun(finding: Finding, incident: Incident) -> bool:
-    """False if the incident is over, and had another cause or is too grave for a fault that the cluster lives with."""
-    if not incident.has_rejoined:
-        return True
-    if incident.diagnosis is not None:
-        return incident.diagnosis.code == finding.code
-    return finding.severity is Severity.ERROR or part_of(finding.code) in _COMING_AND_GOING
+def _extent_of(finding: Finding, incident: Incident, now: float) -> Extent:
+    """Return when a finding has held. Only a fault that comes and goes reaches back to an incident that is over."""
+    kept = incident.diagnosis
+    if part_of(finding.code) not in COMING_AND_GOING or (kept is not None and kept.code != finding.code):
+        return moment(now)
+    return lasting(now - LOSS_PERIOD)
 
 
 def _onset_finding(incident: Incident) -> Finding:

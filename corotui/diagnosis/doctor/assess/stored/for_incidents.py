@@ -1,7 +1,11 @@
 """Gives each incident the cause that the doctor diagnosed while it lasted. The rule may long be gone. Pure.
 
 The monitor stores a diagnosis in the history, and a fix notes it in the nodes' journals. It belongs to an incident if
-its time fits, and if it breaks what has failed, by the dependencies in `assessment.py`.
+the incident's nodes were still away when the doctor examined them, and if it breaks what has failed, by the
+dependencies in `assessment.py`. A diagnosis that fits two incidents is given to neither.
+
+Only the first look at a fault shows its trigger. What is found later, or after a reset, may be a wrong repair or
+another fault, and says only why the node stayed away.
 """
 
 from __future__ import annotations
@@ -12,17 +16,26 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Final
 
+from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
+from corotui.cluster.extent import Extent, belongs_to, lasting, moment
 from corotui.cluster.finding import CHANGED, COMPARED, Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.cluster.text import one_line, outgoing_text
 from corotui.diagnosis.doctor.assess.assessment import explains
-from corotui.diagnosis.doctor.assess.stored.selection import diagnosed_nodes, final_diagnoses
+from corotui.diagnosis.doctor.assess.stored.selection import (
+    SECOND_LOOK,
+    diagnosed_nodes,
+    final_diagnoses,
+    observation_of,
+)
 from corotui.diagnosis.doctor.parts import affected_nodes, recorded_finding
+from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
+    FenceOutcome,
     Incident,
     IncidentReport,
     KeptCause,
@@ -36,10 +49,9 @@ from corotui.stack.logs.kinds import LogKind
 if TYPE_CHECKING:
     from corotui.monitor.model import RingEvent
 
-EARLY_DIAGNOSIS: Final = 10.0
-"""The seconds by which a diagnosis may precede the first line of its incident."""
-_LATE_DIAGNOSIS = 15.0  # seconds after the recovery in which a diagnosis that began before it may end
-_AT_THE_TIME = 600.0  # seconds; what is diagnosed later may have begun after the incident
+CLOCK_ERROR: Final = 10.0
+"""The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""
+_AT_THE_TIME = 600.0  # seconds; if nobody looked for longer, one fault may have replaced another
 _MAX_TEXT = 250  # characters; a note must fit into a log line
 _PARTS = {
     **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
@@ -57,6 +69,14 @@ _ONLY_SYMPTOMS = (Part.MACHINE, Part.LINK, Part.MEMBERSHIP, Part.QUORUM, Part.SC
 _HARDWARE = (Part.PORT, Part.INTERFACE, Part.LINK_STABILITY, Part.PATH, Part.DELIVERY)
 _FOR_HARDWARE = (PreventionKind.ADD_LINK, PreventionKind.SEPARATE_LINKS, PreventionKind.CHECK_INTERFACE)
 _ANSWERED = (UnknownKind.WHERE_PACKETS_LOST, UnknownKind.WHY_UNREACHABLE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Look:
+    """A stored cause, and when the doctor saw it."""
+
+    cause: KeptCause
+    observed: Extent
 
 
 def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
@@ -86,77 +106,97 @@ def _kept(text: str) -> str:
 def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -> IncidentReport:
     """Return the report with the diagnoses from its notes and from the monitor's events."""
     # A problem with a link number has left the other links working, so it has cost no node its membership.
-    by_link: dict[int | None, list[KeptCause]] = defaultdict(list)
+    by_link: dict[int | None, list[_Look]] = defaultdict(list)
     for event in final_diagnoses(events):
-        if (kept := _monitored(event)) is not None:
-            by_link[event.fields.link].append(kept)
-    causes = sorted((*noted_causes(report.fix_notes), *by_link[None]), key=lambda cause: cause.at)
+        if (look := _monitored(event)) is not None:
+            by_link[event.fields.link].append(look)
     links = tuple(_with_link_cause(failures, by_link[failures.link]) for failures in report.link_failures)
-    incidents = report.incidents
-    completed = []
-    for position, incident in enumerate(incidents, 1):
-        until = _end(incident, incidents[position:])
-        during = [cause for cause in causes if incident.start - EARLY_DIAGNOSIS <= cause.at <= until]
-        completed.append(_with_cause(incident, during))
-    return replace(report, incidents=tuple(completed), link_failures=links)
+    looks = by_link[None] + [_Look(cause, moment(cause.at, cause.nodes)) for cause in noted_causes(report.fix_notes)]
+    looks.sort(key=lambda look: look.cause.at)
+    faults = list(zip(report.incidents, fault_extents(report.incidents), strict=True))
+    owned: dict[int, list[_Look]] = defaultdict(list)
+    for look in looks:
+        if (owner := _owner(look, faults)) is not None:
+            owned[id(owner)].append(look)
+    incidents = tuple(_with_cause(incident, owned[id(incident)]) for incident in report.incidents)
+    return replace(report, incidents=incidents, link_failures=links)
 
 
-def _monitored(event: RingEvent) -> KeptCause | None:
+def _owner(look: _Look, faults: Sequence[tuple[Incident, Extent]]) -> Incident | None:
+    during = [incident for incident, extent in faults if belongs_to(look.observed, extent)]
+    if not during:
+        delayed = replace(look.observed, until=look.observed.until + CLOCK_ERROR)
+        during = [incident for incident, extent in faults if belongs_to(delayed, extent)]
+    if len(during) > 1:
+        during = [incident for incident in during if _can_explain(look.cause, incident)]
+    return during[0] if len(during) == 1 else None
+
+
+def _monitored(event: RingEvent) -> _Look | None:
     fields = event.fields
     if not fields.code or not fields.title:
         return None
     nodes = diagnosed_nodes(event)
-    return KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
+    cause = KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
+    return _Look(cause, observation_of(event))
 
 
-def _with_link_cause(failures: LinkFailures, causes: Sequence[KeptCause]) -> LinkFailures:
-    until = failures.last + (_AT_THE_TIME if failures.longest is None else failures.longest + _LATE_DIAGNOSIS)
+def _with_link_cause(failures: LinkFailures, looks: Sequence[_Look]) -> LinkFailures:
+    until = failures.last + (_AT_THE_TIME if failures.longest is None else failures.longest)
+    extent = lasting(failures.first - CLOCK_ERROR, until, failures.ends)
     subjects = subjects_on(failures.ends or ("",), Part.DELIVERY)
     by_code: dict[str, KeptCause] = {}
-    for cause in causes:
-        if failures.first - EARLY_DIAGNOSIS <= cause.at <= until and _explains(cause, subjects):
-            by_code.setdefault(cause.code, replace(cause, is_trigger=True))
+    for look in looks:
+        if belongs_to(look.observed, extent) and _explains(look.cause, subjects):
+            by_code.setdefault(look.cause.code, replace(look.cause, is_trigger=True))
     found = tuple(by_code.values())[: failures.count]
     if not found:
         return failures
     return replace(failures, diagnosis=found[-1], earlier_diagnoses=found[:-1])
 
 
-def _end(incident: Incident, later: Sequence[Incident]) -> float:
-    """Return until when a diagnosis can be about the incident."""
-    following = (other.start for other in later if not set(other.nodes).isdisjoint(incident.nodes))
-    until = next(following, inf)
-    joins = [entry.at for entry in incident.timeline if entry.event.joined and entry.at > incident.start]
-    has_kept_members = not any(entry.event.left for entry in incident.timeline)
-    if has_kept_members or (joins and not incident.fencings):
-        until = min(until, incident.end + _LATE_DIAGNOSIS)
-    return min(until, incident.end + _AT_THE_TIME) if incident.fencings else until
-
-
-def _with_cause(incident: Incident, causes: Sequence[KeptCause]) -> Incident:
-    subjects = failed_subjects(incident)
-    if not subjects:
-        return incident
-    part = subjects[0].part
-    # The logs explain a stop or a crash well. A diagnosis adds only why the node did not come back.
-    is_trigger = part is not Part.COROSYNC
-    if not is_trigger:
-        subjects = subjects_on(incident.nodes, Part.MEMBERSHIP)
-    if part is Part.MEMBERSHIP:  # a fencing stops the node's daemons itself
-        causes = [cause for cause in causes if all(cause.at < fencing.at for fencing in incident.fencings)]
-    is_end_logged = incident.trigger.evidence[0].kind is not LogKind.COROSYNC_CONNECTION_LOST
-    if is_trigger or (is_end_logged and not incident.has_failed_to_restart):  # this finding would only repeat the logs
-        causes = [cause for cause in causes if cause.code != "daemon-stopped"]
-    fitting = [cause for cause in causes if _explains(cause, subjects)]
+def _with_cause(incident: Incident, looks: Sequence[_Look]) -> Incident:
+    fitting = [look for look in looks if _can_explain(look.cause, incident)]
     if not fitting:
         return incident
-    first = next((cause for cause in fitting if cause.is_certain), fitting[0])
-    same = [cause for cause in fitting if cause.code == first.code and cause.fix]
-    if same:
-        first = replace(first, fix=same[0].fix, fixed_by=same[0].fixed_by, fixed_at=same[0].fixed_at)
-    is_certain = first.is_certain and (not is_trigger or first.at - incident.start <= _AT_THE_TIME)
-    incident = replace(incident, diagnosis=replace(first, is_certain=is_certain, is_trigger=is_trigger))
-    return _without_guesses(incident, first) if is_trigger else incident
+    first = next((look for look in looks if look.observed.since >= incident.start), looks[-1])
+    candidates = [look for look in fitting if _shows_trigger(look, first, incident)]
+    is_trigger = bool(candidates)
+    causes = [look.cause for look in candidates or fitting]
+    chosen = next((cause for cause in causes if cause.is_certain), causes[0])
+    fixed = [look.cause for look in fitting if look.cause.code == chosen.code and look.cause.fix]
+    if fixed:
+        chosen = replace(chosen, fix=fixed[0].fix, fixed_by=fixed[0].fixed_by, fixed_at=fixed[0].fixed_at)
+    is_certain = chosen.is_certain and (not is_trigger or chosen.at - incident.start <= _AT_THE_TIME)
+    incident = replace(incident, diagnosis=replace(chosen, is_certain=is_certain, is_trigger=is_trigger))
+    return _without_guesses(incident, chosen) if is_trigger else incident
+
+
+def _can_explain(cause: KeptCause, incident: Incident) -> bool:
+    """True if a cause can explain the trigger, or, after a stop or a crash, why the node did not come back."""
+    subjects = failed_subjects(incident)
+    if not subjects:
+        return False
+    if subjects[0].part is not Part.COROSYNC:
+        return cause.code != "daemon-stopped" and _explains(cause, subjects)
+    is_end_logged = incident.trigger.evidence[0].kind is not LogKind.COROSYNC_CONNECTION_LOST
+    if cause.code == "daemon-stopped" and is_end_logged and not incident.has_failed_to_restart:
+        return False  # it would only repeat the logs
+    return _explains(cause, subjects_on(incident.nodes, Part.MEMBERSHIP))
+
+
+def _shows_trigger(look: _Look, first: _Look, incident: Incident) -> bool:
+    part = failed_subjects(incident)[0].part
+    if part is Part.COROSYNC:
+        return False  # the logs explain a stop or a crash well
+    if look.observed.since > first.observed.until + SECOND_LOOK:
+        return False
+    resets = (fencing.at for fencing in incident.fencings if fencing.outcome is FenceOutcome.SUCCEEDED)
+    reset_at = min(resets, default=inf)
+    # A reset ends the node's daemons itself, and a boot explains everything on the node.
+    if part is Part.MEMBERSHIP or part_of(look.cause.code) is Part.NODE:
+        return look.observed.until < reset_at
+    return look.observed.since < reset_at
 
 
 def _explains(cause: KeptCause, subjects: tuple[Subject, ...]) -> bool:

@@ -5,48 +5,56 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from corotui.cluster.basis import SEEN
+from corotui.cluster.extent import lasting
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import explains
-from corotui.diagnosis.doctor.assess.stored.selection import final_diagnoses
+from corotui.diagnosis.doctor.assess.stored.selection import final_diagnoses, observation_of
 from corotui.diagnosis.doctor.guidance import explains_more
 from corotui.diagnosis.doctor.parts import recorded_finding
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.model import Interval, IntervalKind
+from corotui.monitor.stability.lasting import has_lasted
 
-_LEAVING = 30.0  # seconds after a diagnosis in which its node may still form a membership of its own
 _NO_QUORUM = Finding(Severity.ERROR, "", "", about=(Subject(Part.QUORUM),), basis=SEEN)
 
 
 def recorded_causes(events: Iterable[RingEvent], ring: Ring) -> list[RingEvent]:
-    """Return the latest event of each diagnosed fault of the ring whose node has not recovered since."""
+    """Return the causes from the last diagnosis of each node's part in the ring, if its fault has lasted since."""
     if ring.healthy:
         return []
     if ring.stability is None or not ring.stability.observed:
         return []  # only the logs show a recovery while nothing was monitoring
-    latest = {}
+    latest: dict[tuple[str | None, str | None], RingEvent] = {}
     for event in final_diagnoses(events):
-        code = event.fields.code
-        if not code or not explains_more(code, event.node, ring):
-            continue
-        if not _breaks_ring(code):
+        if not is_about_ring(event):
             continue  # corosync's log would not show its end
-        if not any(_shows_recovery(interval, event) for interval in ring.stability.past.intervals):
-            latest[code, event.node] = event
-    return list(latest.values())
+        # No event says that a cause has gone, but the one that is found in its place has an event.
+        latest = {key: earlier for key, earlier in latest.items() if not _replaces(event, earlier)}
+        latest[event.fields.code, event.node] = event
+    causes = []
+    for event in latest.values():
+        code = event.fields.code or ""
+        if part_of(code) is Part.MACHINE:
+            continue  # `status` sees for itself whether a machine answers
+        if explains_more(code, event.node, ring) and not has_ended(event, ring):
+            causes.append(event)
+    return causes
 
 
-def _breaks_ring(code: str) -> bool:
-    """`status` sees for itself whether a machine answers."""
-    return part_of(code) is not Part.MACHINE and explains(recorded_finding(code), _NO_QUORUM)
+def is_about_ring(event: RingEvent) -> bool:
+    """True if the diagnosed problem can cost a node its membership."""
+    return bool(event.fields.code) and explains(recorded_finding(event.fields.code or ""), _NO_QUORUM)
 
 
-def _shows_recovery(interval: Interval, diagnosed: RingEvent) -> bool:
-    if diagnosed.node is not None and diagnosed.node not in interval.nodes:
+def has_ended(event: RingEvent, ring: Ring) -> bool:
+    """True if the ring's past shows that the fault of a diagnosis is over, or that another one has followed it."""
+    if ring.stability is None:
         return False
-    if interval.kind is not IntervalKind.MEMBERSHIP:
-        return interval.has_ended and interval.until > diagnosed.at
-    if diagnosed.node is not None and len(interval.nodes) > 1:
-        return interval.since > diagnosed.at
-    return interval.since > diagnosed.at + _LEAVING
+    observed = observation_of(event)
+    return not has_lasted(lasting(observed.since, observed.until, [event.node or ""]), ring.stability.past)
+
+
+def _replaces(event: RingEvent, earlier: RingEvent) -> bool:
+    is_same_node = event.node is None or earlier.node is None or event.node == earlier.node
+    return is_same_node and observation_of(event).since > observation_of(earlier).since

@@ -1,11 +1,12 @@
-"""Selects the recorded diagnoses that a later one has not corrected. Pure."""
+"""The time and the subject of a recorded diagnosis, and whether a later one has corrected it. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from corotui.cluster.extent import Extent, lasting
 from corotui.cluster.finding import Finding
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part
@@ -16,7 +17,9 @@ from corotui.monitor.events.kinds import EventKind
 if TYPE_CHECKING:
     from corotui.monitor.model import RingEvent
 
-_SAME_FAULT = 20.0  # seconds; the monitor repeats its first diagnosis of a fault after 15 s
+SECOND_LOOK: Final = 20.0
+"""The seconds within which the monitor begins to repeat its first diagnosis of a fault."""
+_USUAL_DURATION = 15.0  # seconds for a diagnosis whose beginning was not stored
 _MAX_COMPARED = 20  # later events
 
 
@@ -33,13 +36,19 @@ def final_diagnoses(events: Iterable[RingEvent]) -> list[RingEvent]:
     return final
 
 
+def observation_of(event: RingEvent) -> Extent:
+    """Return when the doctor examined the nodes. It found the problem at some time in between."""
+    since = event.at - _USUAL_DURATION if event.fields.since is None else event.fields.since
+    return lasting(since, event.at, diagnosed_nodes(event))
+
+
 def diagnosed_nodes(event: RingEvent) -> tuple[str, ...]:
     return event.fields.nodes or ((event.node,) if event.node else ())
 
 
 def _is_corrected(event: RingEvent, later: Iterable[RingEvent]) -> bool:
     for other in later:
-        if other.at - event.at > _SAME_FAULT:
+        if observation_of(other).since - event.at > SECOND_LOOK:
             break
         part = part_of(other.fields.code or "")
         if part is Part.NODE:
