@@ -23,7 +23,7 @@ from corotui.patterns import regex
 from corotui.strings import common_prefix
 
 
-class Damage(NamedTuple):
+class FileDamage(NamedTuple):
     """Damage that affects the whole corosync.conf, such as a wrong encoding or line numbers copied with the text."""
 
     codes: tuple[str, ...]
@@ -40,7 +40,7 @@ _NEVER_INTENDED = ("odd-blank", "invisible", "quotes", "trailing-comment")
 """The kinds of copy-and-paste damage that corosync may accept in a name or value, but that are never intentional."""
 
 
-def find_damage(document: Document, release: Version, *, is_refused: bool) -> Damage | None:
+def find_damage(document: Document, release: Version, *, is_refused: bool) -> FileDamage | None:
     """Return the damage that affects the whole file, or None. `is_refused` is true if corosync rejects the file.
 
     A repair is kept only if it reduces the number of daemon errors. Repairs in `_NEVER_INTENDED` are also kept if that
@@ -62,8 +62,8 @@ def find_damage(document: Document, release: Version, *, is_refused: bool) -> Da
             is_cause = is_cause or is_better
             codes.append(code)
     if not codes and all(line.kind in ("blank", "comment") for line in document.lines):
-        return Damage(("empty-file",), text, is_refused=True)
-    return Damage(tuple(codes), text, is_cause) if codes else None
+        return FileDamage(("empty-file",), text, is_refused=True)
+    return FileDamage(tuple(codes), text, is_cause) if codes else None
 
 
 def _count_refusals(text: str, release: Version) -> int:

@@ -3,25 +3,35 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.live import SlowNodePolicy, find_incidents
-from corotui.diagnosis.incidents.model import IncidentReport
-from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
+from corotui.diagnosis.incidents.model import Incident, IncidentReport
+from corotui.diagnosis.incidents.present import Present
+from corotui.diagnosis.incidents.present_state import present_of
+from corotui.diagnosis.incidents.selection import IncidentFocus, selected_and_recent
 from corotui.directory.directory import Directory
+from corotui.errors import CorotuiError
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.store import stored_readings
+from corotui.monitor.model import Ring
 from corotui.monitor.stability.activity import LOAD_DELAY, read_activity
 from corotui.monitor.stability.model import Period, RingReading
 from corotui.monitor.stability.observation import Observation
+from corotui.ssh.batch import QueryBatch
 from corotui.ssh.fanout import on_nodes
 from corotui.stack.pacemaker.query import fetch_state_and_cib
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.stored_diagnoses import with_diagnoses
+
+_READING = "reading the nodes' logs"
+_STATE_TIMEOUT = 20.0  # seconds after the logs have arrived
 
 
 @dataclass
@@ -31,21 +41,47 @@ class Incidents(Operations):
     directory: Directory
     shells: NodeShells
 
-    async def find(self, since: float, focus: IncidentFocus = recent_and_severe) -> IncidentReport:
+    async def find(self, since: float, focus: IncidentFocus = selected_and_recent) -> IncidentReport:
         """Return the incidents since a Unix time, and store them in `state.incidents`.
 
-        Raises the errors of `find_incidents`.
+        The present state is that of the monitor. Raises the errors of `find_incidents`.
         """
-        async with self.store.busy("reading the nodes' logs"):
-            names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            slow_nodes = SlowNodePolicy(on_waiting=self._report_waiting)
-            shells = await self.shells.opening()
-            report = await find_incidents(
-                shells, since, names, focus=focus, slow_nodes=slow_nodes, readings=self._readings
-            )
-            report = await with_diagnoses(report, self.directory, self.state.ring_events)
-            self.store.update(incidents=report)
-            return report
+
+        async def examined(report: IncidentReport) -> Sequence[Incident]:
+            return focus(report, present_of(self.state.ring, time.time()))
+
+        async with self.store.busy(_READING):
+            return await self._find(since, examined)
+
+    async def find_with_present(
+        self, since: float, focus: IncidentFocus, query_state: Callable[[], Coroutine[object, object, Ring]]
+    ) -> tuple[IncidentReport, Present | None]:
+        """Like `find`, without a monitor. The state is queried in the round trip of the logs."""
+        present: Present | None = None
+
+        async def examined(report: IncidentReport) -> Sequence[Incident]:
+            nonlocal present
+            # A hung daemon must not keep the logs from the operator.
+            with suppress(CorotuiError, TimeoutError):
+                present = present_of(await asyncio.wait_for(state, _STATE_TIMEOUT), time.time())
+            return focus(report, present)
+
+        async with self.store.busy(_READING), QueryBatch() as batch:
+            finding = batch.start(self._find(since, examined))
+            state = batch.start(query_state())
+            report = await finding
+        return report, present
+
+    async def _find(
+        self, since: float, focus: Callable[[IncidentReport], Awaitable[Sequence[Incident]]]
+    ) -> IncidentReport:
+        names = names_from_conf(self.state.conf, self.state.cluster.nodes)
+        slow_nodes = SlowNodePolicy(on_waiting=self._report_waiting)
+        shells = await self.shells.opening()
+        report = await find_incidents(shells, since, names, focus=focus, slow_nodes=slow_nodes, readings=self._readings)
+        report = await with_diagnoses(report, self.directory, self.state.ring_events)
+        self.store.update(incidents=report)
+        return report
 
     async def activity(self, nodes: Sequence[str], stall: Period, *, has_gap: bool) -> list[Observation]:
         """Return what some nodes were doing. This is not an operation, so it can run during a change."""

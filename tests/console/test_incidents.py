@@ -10,6 +10,7 @@ import pytest
 
 from corotui.console.render.incidents import render_incident, timeline_heading
 from corotui.console.render.layout import RenderContext
+from corotui.diagnosis.incidents.selection import select
 from corotui.diagnosis.incidents.text import summary
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
@@ -22,7 +23,7 @@ from tests.support.states import NOW
 @pytest.mark.parametrize("node_count", [1, 3, 5, 16])
 def test_each_event_is_marked_with_its_node_and_fits(width: int, node_count: int) -> None:
     incident = samples.lost_token(node_count)
-    rows = render_incident(samples.report(incident, incident), incident, RenderContext(width, NOW))
+    rows = render_incident(select(samples.report(incident, incident)), incident, RenderContext(width, NOW))
     assert max(row.line.width for row in rows) <= width
     heading = timeline_heading(incident, width).plain
     for entry in incident.timeline:
@@ -34,7 +35,7 @@ def test_each_event_is_marked_with_its_node_and_fits(width: int, node_count: int
 
 def test_log_text_cannot_control_the_terminal() -> None:
     incident = samples.failed_stop("[bold]\x1b[2J")
-    rows = render_incident(samples.report(incident), incident, RenderContext(158, NOW))
+    rows = render_incident(select(samples.report(incident)), incident, RenderContext(158, NOW))
     assert "[bold]\\x1b[2J" in rows[0].line.plain
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import time
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from corotui.cli.host import open_cluster
@@ -11,36 +13,50 @@ from corotui.cli.incident_output import (
     check_node,
     examined_incidents,
     print_incidents,
-    requested_times,
+    question_of,
 )
 from corotui.cli.output import Output
 from corotui.cluster.short_names import full_name
 from corotui.diagnosis.incidents.report_file import check_report_path
-from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD, NEAR
+from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD, NEAR, select
 from corotui.errors import UsageError
 from corotui.stack.pacemaker.query import query_remote_machines
+from corotui.workflow.workflow import Workflow
 
 
 async def why(args: argparse.Namespace, out: Output) -> int:
-    """List the incidents in the nodes' logs, and explain the most severe or the selected one."""
+    """List the incidents in the nodes' logs, and explain the present, the latest or the requested one."""
     now = time.time()
     if args.zone:
         raise UsageError("--zone requires --from. The nodes report their own time zone.", changed="")
     if args.output is not None:
         check_report_path(Path(args.output))
-    at, since = requested_times(args, now, now)
+    question = question_of(args, now, now)
+    since = question.since
     if since is None:
-        since = min(now - DEFAULT_PERIOD, (at.start if at else now) - NEAR)
+        since = min(now - DEFAULT_PERIOD, (question.at.start if question.at else now) - NEAR)
     async with open_cluster(args, out, evaluate=False) as workflow:
         await workflow.connect_while_importing("incidents")
         if args.node is not None:
-            names = list(workflow.state.node_names)
-            args.node = workflow.state.cluster.name_of(args.node)
-            if args.node not in names:
-                names += await query_remote_machines(await workflow.shells.opening())
-                args.node = full_name(args.node, names)
-            check_node(args.node, names)
+            question = replace(question, node=await _node_name(workflow, args.node))
         if args.service is not None:
             args.service_resources = await workflow.incidents.resources_of(args.service)
-        report = await workflow.incidents.find(since, lambda found: examined_incidents(found, at, args, out))
-    return print_incidents(report, at, args, out)
+            question = replace(question, resources=frozenset((args.service, *args.service_resources)))
+        focus = partial(examined_incidents, question=question, out=out)
+        present = None
+        if question.names_incident:
+            report = await workflow.incidents.find(since, focus)
+        else:
+            query_state = partial(workflow.status.query, probes=True)
+            report, present = await workflow.incidents.find_with_present(since, focus, query_state)
+    return print_incidents(select(report, question, present), question, args, out)
+
+
+async def _node_name(workflow: Workflow, written: str) -> str:
+    names = list(workflow.state.node_names)
+    node = workflow.state.cluster.name_of(written)
+    if node not in names:
+        names += await query_remote_machines(await workflow.shells.opening())
+        node = full_name(node, names)
+    check_node(node, names)
+    return node

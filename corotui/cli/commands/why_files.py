@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import tzinfo
 from pathlib import Path
 
-from corotui.cli.incident_output import examined_incidents, print_incidents, requested_times, select_incident
+from corotui.cli.incident_output import check_node, examined_incidents, print_incidents, question_of
 from corotui.cli.output import Output
+from corotui.cluster.short_names import full_name
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
 from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import Incident
+from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.report_file import check_report_path
-from corotui.diagnosis.incidents.selection import NEAR
+from corotui.diagnosis.incidents.selection import NEAR, Question, known_nodes, select
 from corotui.errors import UsageError
 from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.error_ranking import best_first, read_errors, related_errors
@@ -30,26 +31,31 @@ _MAX_ERRORS = 3
 
 
 def why(args: argparse.Namespace, out: Output) -> int:
-    """List the incidents in the given files, and explain the most severe or the selected one."""
+    """List the incidents in the given files, and explain the most severe of the last day, or the requested one."""
     now = time.time()
     if args.output is not None:
         check_report_path(Path(args.output))
     zone = _zone(args.zone)
     errors = ErrorCollector()
     logs = read_logs(args.files, zone, errors)
-    at, since = requested_times(args, now, _end_of(logs))
+    question = question_of(args, now, _end_of(logs))
     index = EventIndex(logs)
-    report = with_kept_causes(analyse_index(index, since))
-    at = _on_day_of_incident(report.incidents, args.at, now) or at
+    report = with_kept_causes(analyse_index(index, question.since))
+    question = replace(question, at=_on_day_of_incident(report, args.at, now) or question.at)
+    if args.node is not None:
+        node = full_name(args.node, known_nodes(report))
+        check_node(node, known_nodes(report))
+        question = replace(question, node=node)
     paths = [path for path in args.files if Path(path).is_file() or Path(path).is_dir()]  # a pipe can be read only once
-    incidents = with_errors_in_files(errors, index, examined_incidents(report, at, args, out), report.changes)
+    examined = examined_incidents(report, None, question=question, out=out)
+    incidents = with_errors_in_files(errors, index, examined, report.changes)
     if any(decision.input for incident in incidents for decision in incident.decisions):
         from corotui.diagnosis.incidents.verification import verify_in_files  # slow to import
 
         incidents = verify_in_files(paths, index, incidents)
-    if not report.incidents and since is None and not out.json:
+    if not report.incidents and question.since is None and not out.json:
         _print_errors(errors, out)
-    return print_incidents(report.updated(incidents), at, args, out)
+    return print_incidents(select(report.updated(incidents), question), question, args, out)
 
 
 def _print_errors(collected: ErrorCollector, out: Output) -> None:
@@ -73,13 +79,13 @@ def _end_of(logs: LogSet) -> float:
     return max((source.last or 0.0 for node in logs.nodes for source in node.sources), default=0.0)
 
 
-def _on_day_of_incident(incidents: Sequence[Incident], written: str | None, now: float) -> PastPeriod | None:
+def _on_day_of_incident(report: IncidentReport, written: str | None, now: float) -> PastPeriod | None:
     """Return the last occurrence of a time such as "03:12" at which there is an incident."""
     if written is None:
         return None
-    for incident in reversed(incidents):
+    for incident in reversed(report.incidents):
         with suppress(UsageError):  # the time has a date, which is after this incident
             at = parse_period(written, now, incident.end + NEAR)
-            if select_incident([incident], at):
+            if select(replace(report, incidents=(incident,)), Question(at=at)).incident:
                 return at
     return None

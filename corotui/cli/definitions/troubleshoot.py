@@ -87,11 +87,13 @@ def doctor(parser: Parser) -> None:
     module="why",
     other_modules={"why_files": _reads_files},
     summary="Explain why a service moved, or a node was fenced or lost",
-    description=f"""Reads the logs of all nodes, lists the incidents of the last seven days, and explains the most
-severe: its cause, who fenced whom, how long resources and quorum were down, and what would prevent it. The cause of a
-move, stop or restart is verified with the inputs that Pacemaker's scheduler has saved. No earlier monitoring is needed,
-and nothing is changed. Planned incidents are only counted, unless you use --planned or --json. -v adds the timeline,
-the other recent changes and the logs that were read.
+    description=f"""Reads the logs of all nodes, lists the incidents of the last seven days, and explains one: its
+cause, who fenced whom, how long resources and quorum were down, and what would prevent it. That is the incident of the
+present problem, or else the latest one. With --since or --from, the most severe one takes the place of the latest.
+
+The cause of a move, stop or restart is verified with the inputs that Pacemaker's scheduler has saved. No earlier
+monitoring is needed, and nothing is changed. A long list shows the most severe incidents, and counts the others by
+kind. Planned incidents are only counted. -v adds the timeline, the other recent changes and the logs that were read.
 
 A node that cannot be read is reported, and the other nodes' logs are used. The exit code is 0 if any log was read.
 
@@ -101,7 +103,7 @@ directories, and plain or compressed logs. All incidents in the files are listed
 Times are shown in the local time zone. TIME is {TIME_FORMS}. With --from, a time without a date is its most recent
 occurrence in the logs.""",
     examples={
-        "corotui why root@db1": "Explain the most severe incident in the cluster of db1",
+        "corotui why root@db1": "Explain what has just happened in the cluster of db1",
         "corotui why db --service vip": "Explain why vip moved or was down",
         "corotui why db --node node2 --at 03:12": "Explain what happened to node2 at 03:12",
         "corotui why --from report.tar.bz2": "Explain the most severe incident in an archive",
@@ -124,7 +126,7 @@ def why(parser: Parser) -> None:
         help="read archives, directories or logs; - is standard input",
     )
     parser.add_argument("--zone", metavar="ZONE", help="with --from, the time zone of timestamps that have none")
-    add_flag(parser, "--planned", help="also list planned stops, restarts and reboots")
+    add_flag(parser, "--planned", help="list all incidents, also planned stops, restarts and reboots")
     add_flag(parser, "--lines", help="show the log line of each timeline entry")
     parser.add_argument("-o", "--output", metavar="FILE", help="also write a report, as FILE.html or FILE.md")
 

@@ -16,15 +16,22 @@ from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
 from corotui.console.navigation import ExtraPane
 from corotui.console.panes.query import QueryPane
-from corotui.console.render.incidents import render_coverage, render_incident, render_log_lines, timeline_heading
-from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
+from corotui.console.render.incidents import (
+    render_incident,
+    render_log_lines,
+    render_without_incident,
+    timeline_heading,
+)
+from corotui.console.render.layout import RenderContext, Row, StyledLine
 from corotui.console.session import Session
 from corotui.console.widgets import FormFields, StatusLine
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
+from corotui.diagnosis.incidents.present_state import present_of
 from corotui.diagnosis.incidents.presentation import silence_notes
 from corotui.diagnosis.incidents.report_file import write_report
-from corotui.diagnosis.incidents.selection import gravest, nearest, with_recent
+from corotui.diagnosis.incidents.selection import Selection, nearest, select, with_recent
+from corotui.diagnosis.incidents.selection_text import console_lead_text
 from corotui.errors import UsageError
 from corotui.stack.logs.model import LogEvent
 from corotui.workflow.state import WorkflowState
@@ -34,7 +41,7 @@ _SAME_MOMENT = 60.0  # seconds between a moment of the timeline and its incident
 
 
 class IncidentsPane(QueryPane):
-    """Shows one past incident at a time, at first the most severe one."""
+    """Shows one incident at a time, at first that of the present problem, or else the latest."""
 
     heading = "Incidents"
     refreshes_itself = False  # a new incident would replace the one that the operator is reading
@@ -45,7 +52,8 @@ class IncidentsPane(QueryPane):
         self._chosen: tuple[float, tuple[str, ...]] | None = None  # start and nodes, which survive a refresh
         self._wanted: tuple[float, IncidentReport | None] | None = None  # a time, and the report that is too old for it
         self._opened_from: ExtraPane | None = None
-        self._page: tuple[Incident, int, list[Row]] | None = None
+        self._answer: tuple[IncidentReport, Selection] | None = None
+        self._page: tuple[Incident, tuple[int, str], list[Row]] | None = None
         # The line below the title repeats the node names once they have scrolled out of view.
         self.title_line.styles.height = 1
         self._column_names = StatusLine()
@@ -62,19 +70,30 @@ class IncidentsPane(QueryPane):
         return () if self.state.incidents is None else self.state.incidents.incidents
 
     @property
-    def _index(self) -> int:
-        found = (
-            number
-            for number, incident in enumerate(self._incidents)
-            if (incident.start, incident.nodes) == self._chosen
-        )
-        default = gravest(self._incidents)
-        return next(found, -1 if default is None else self._incidents.index(default))
+    def _selection(self) -> Selection | None:
+        """The answer for the state at which the logs arrived. A later state would not fit them."""
+        report = self.state.incidents
+        if report is None:
+            return None
+        if self._answer is None or self._answer[0] is not report:
+            present = present_of(self.state.ring, self.style_context.now())
+            self._answer = (report, select(report, present=present))
+        return self._answer[1]
 
     @property
     def incident(self) -> Incident | None:
-        """The incident that is shown, or None if there is none."""
-        return self._incidents[self._index] if self._incidents else None
+        """The incident that is shown. It is None if there is none, or if none explains the present fault."""
+        for incident in self._incidents:
+            if (incident.start, incident.nodes) == self._chosen:
+                return incident
+        selection = self._selection
+        return None if selection is None else selection.explained
+
+    @property
+    def _index(self) -> int:
+        """Without a shown incident, it is the position after the last one."""
+        shown = self.incident
+        return next((index for index, item in enumerate(self._incidents) if item is shown), len(self._incidents))
 
     def summary(self, state: WorkflowState) -> str:
         return ""
@@ -98,6 +117,7 @@ class IncidentsPane(QueryPane):
         super().activate()
         at = self.console.incident_at
         self.console.incident_at = None
+        self._chosen = None
         self._wanted = None if at is None else (at, self.state.incidents)
         self._opened_from = None if at is None else "ring"
 
@@ -112,14 +132,21 @@ class IncidentsPane(QueryPane):
         super().update_content()
 
     def render_result(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        report = state.incidents
+        selection = self._selection
         incident = self.incident
-        if report is None or self._wanted is not None:
+        if selection is None or self._wanted is not None:
             return context.text("Waiting for the logs." if state.busy else "Press r to read the nodes' logs.")
+        lead = ""
+        if incident is selection.explained and not self.is_outdated:
+            lead = console_lead_text(selection, context.now)
         if incident is None:
-            return sections(context.text(_nothing_found(report)), render_coverage(report, context))
-        if self._page is None or self._page[0] is not incident or self._page[1] != context.width:
-            self._page = (incident, context.width, render_incident(report, incident, context))
+            sentences = [lead] if lead else []
+            if not self._incidents:
+                sentences.append(_nothing_found(selection.report))
+            return render_without_incident(selection, sentences, context)
+        key = (context.width, lead)
+        if self._page is None or self._page[0] is not incident or self._page[1] != key:
+            self._page = (incident, key, render_incident(selection, incident, context, lead))
         return self._page[2]
 
     def _show_column_names(self) -> None:
@@ -132,6 +159,8 @@ class IncidentsPane(QueryPane):
             self._column_names.show(StyledLine())
 
     def enter_key(self) -> KeyBinding:
+        if isinstance(self.selected, Incident):
+            return KeyBinding("enter", "explain", partial(self._show, self.selected), "show the selected incident")
         if self.incident is None and not isinstance(self.selected, text.Sentence):
             return replace(self._refresh_key(), key="enter")
         return KeyBinding("enter", "log lines", self._show_log_lines, "show the log lines behind the selected item")
@@ -169,7 +198,7 @@ class IncidentsPane(QueryPane):
         self.start(
             self.workflow.incidents.find,
             since,
-            lambda report: with_recent(nearest(report.incidents, at, at), report.incidents),
+            lambda report, _: with_recent(nearest(report.incidents, at, at), report.incidents),
         )
 
     def _change_period(self, days: int) -> None:
@@ -177,7 +206,9 @@ class IncidentsPane(QueryPane):
         self.refresh_result()
 
     def _move(self, offset: int) -> None:
-        incident = self._incidents[self._index + offset]
+        self._show(self._incidents[self._index + offset])
+
+    def _show(self, incident: Incident) -> None:
         self._chosen = (incident.start, incident.nodes)
         self.update_content()
         self.row_list.select(text.summary(incident)[0][1][0])

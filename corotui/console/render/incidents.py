@@ -10,14 +10,16 @@ from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
+from corotui.diagnosis.incidents.listing import counts_text, list_incidents, row_headlines
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.presentation import (
     ROLE_LABELS,
-    are_links_graver,
     link_sentences,
     quoted_lines,
     timeline_nodes,
 )
+from corotui.diagnosis.incidents.selection import Selection
+from corotui.diagnosis.incidents.selection_text import leading_link
 from corotui.diagnosis.incidents.time_text import format_tenths
 from corotui.stack.logs.model import LogEvent
 
@@ -29,20 +31,35 @@ _MIN_LAST_COLUMN = 24
 """An event runs from its node's column to the right edge, so only the last column needs room for a sentence."""
 _MAX_COLUMN = 44
 _MAX_NAME = 20
-_MAX_LISTED = 9
+_MAX_BESIDE = 9
+_MAX_LISTED = 6
 _STYLES: Mapping[EntryRole, StyleName] = {EntryRole.CONTEXT: "context", EntryRole.TRIGGER: "strong"}
 
 
-def render_incident(report: IncidentReport, incident: Incident, context: RenderContext) -> list[Row]:
-    """Return the page of an incident. The subject of an item is a timeline entry or a sentence."""
-    summary = _summary(incident, replace(context, width=context.measure))
-    if context.width > context.measure + 40 and len(report.incidents) > 1:
-        summary = _beside(summary, _listing(report, incident, context.width - context.measure - 3), context.measure)
+def render_incident(selection: Selection, incident: Incident, context: RenderContext, lead: str = "") -> list[Row]:
+    """Return the page of an incident. The subject of an item is a timeline entry, a sentence or another incident."""
+    report = selection.report
+    count = len(report.incidents)
+    narrow = replace(context, width=context.measure)
+    summary = _summary(incident, narrow)
+    listing: list[Row] = []
+    if context.width > context.measure + 40 and 1 < count <= _MAX_BESIDE:
+        lines = _incident_lines(selection, report.incidents, incident, context.width - context.measure - 3)
+        summary = _beside(summary, lines, context.measure)
+    elif count > 2:
+        listing = _listing(selection, incident, context)
     timeline = [row for entry in incident.timeline for row in _entry(entry, incident, report.node_names, context)]
-    page = sections(summary, [Row(timeline_heading(incident, context.width)), *timeline])
-    if are_links_graver(report, incident):
+    head = narrow.text(lead, style="strong") if lead else []
+    page = sections(head, summary, listing, [Row(timeline_heading(incident, context.width)), *timeline])
+    if incident is selection.incident and leading_link(selection) is not None:
         return sections(_links(report, context), page, _logs_read(report, context))
     return sections(page, render_coverage(report, context))
+
+
+def render_without_incident(selection: Selection, lead: Sequence[str], context: RenderContext) -> list[Row]:
+    """Return the page for logs without incidents, or for a present fault that none of them explains."""
+    listing = _listing(selection, None, context) if selection.report.incidents else []
+    return sections(context.text(*lead), listing, render_coverage(selection.report, context))
 
 
 def render_coverage(report: IncidentReport, context: RenderContext) -> list[Row]:
@@ -92,14 +109,25 @@ def _statements(label: str, sentences: Sequence[text.Sentence], context: RenderC
     return rows
 
 
-def _listing(report: IncidentReport, shown: Incident, width: int) -> list[StyledLine]:
-    """Return a line for each incident around the one that is shown."""
-    index = next(number for number, incident in enumerate(report.incidents) if incident is shown)
-    start = max(0, min(index - _MAX_LISTED // 2, len(report.incidents) - _MAX_LISTED))
+def _listing(selection: Selection, shown: Incident | None, context: RenderContext) -> list[Row]:
+    """Return an item for each of the most severe incidents, and a count of the rest."""
+    listing = list_incidents(selection, _MAX_LISTED, lists_planned=True)
+    lines = _incident_lines(selection, listing.rows, shown, context.width)
+    rows = [Row(faint("Incidents, the most severe first" if listing.is_ranked else "Incidents"))]
+    rows += [Row(line, incident) for line, incident in zip(lines, listing.rows, strict=True)]
+    if listing.rest:
+        rows += context.note(f"Not listed: {counts_text(listing.rest)}.", first="  ")
+    return rows
+
+
+def _incident_lines(
+    selection: Selection, listed: Sequence[Incident], shown: Incident | None, width: int
+) -> list[StyledLine]:
+    numbers = {id(incident): number for number, incident in enumerate(selection.report.incidents, 1)}
+    digits = max(2, len(str(len(numbers))))
     lines = []
-    listed = report.incidents[start : start + _MAX_LISTED]
-    for number, (incident, headline) in enumerate(zip(listed, text.list_headlines(listed), strict=True), start + 1):
-        words = f"{number:2}  {format_datetime(incident.start)[5:]}  {headline}"
+    for incident, headline in zip(listed, row_headlines(selection, listed), strict=True):
+        words = f"{numbers[id(incident)]:{digits}}  {format_datetime(incident.start)[5:]}  {headline}"
         line = StyledLine(mark("running"), words) if incident is shown else StyledLine("  ", faint(words))
         lines.append(line.truncate(width))
     return lines

@@ -9,8 +9,10 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
 from corotui.diagnosis.incidents.drawing import draw_timeline
+from corotui.diagnosis.incidents.listing import by_severity, counts_text
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.presentation import (
+    ALL_INCIDENTS,
     LINK_FAILURES,
     ROLE_LABELS,
     link_sentences,
@@ -29,16 +31,19 @@ _LEGEND = (
 )
 
 
-def render_html(report: IncidentReport, incidents: Sequence[Incident]) -> str:
-    """Return a page that explains `incidents`, lists the report's other incidents, and names the logs."""
+def render_html(report: IncidentReport, incidents: Sequence[Incident], lead: str = "") -> str:
+    """Return a page that explains `incidents`, and then lists all incidents by severity and names the logs."""
     title = text.headline(incidents[0]) if len(incidents) == 1 else "Incident report"
     parts = [page_start(title), html_element("h1", "Incident report")]
+    if lead:
+        parts.append(html_element("p", lead))
+    for number, incident in enumerate(incidents, 1):
+        parts += _incident(incident, report.node_names, f"incident-{number}")
     if not report.incidents:
         parts.append(html_element("p", "No incident was found in the logs that are listed below."))
     elif len(report.incidents) > 1 or not incidents:
+        parts += [html_element("h2", ALL_INCIDENTS), html_element("p", f"{counts_text(report.incidents)}.")]
         parts.append(_listing(report, incidents))
-    for number, incident in enumerate(incidents, 1):
-        parts += _incident(incident, report.node_names, f"incident-{number}")
     if report.link_failures:
         parts.append(html_element("h2", LINK_FAILURES))
         parts += (_sentence(sentence) for sentence in link_sentences(report))
@@ -49,7 +54,7 @@ def render_html(report: IncidentReport, incidents: Sequence[Incident]) -> str:
 def _listing(report: IncidentReport, explained: Sequence[Incident]) -> str:
     numbers = {id(incident): number for number, incident in enumerate(explained, 1)}
     rows = []
-    for incident in report.incidents:
+    for incident in by_severity(report.incidents):
         headline = html_text(text.headline(incident))
         if number := numbers.get(id(incident)):
             headline = f'<a href="#incident-{number}">{headline}</a>'

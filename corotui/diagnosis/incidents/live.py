@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import UTC, datetime
 from statistics import median_high, median_low
@@ -24,9 +24,8 @@ from corotui.diagnosis.incidents.change_records import file_events, login_events
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.live_activity import ReadReadings, with_activity
 from corotui.diagnosis.incidents.live_errors import with_last_errors
-from corotui.diagnosis.incidents.model import IncidentReport, OptionalRecord, UnreadRecord
+from corotui.diagnosis.incidents.model import Incident, IncidentReport, OptionalRecord, UnreadRecord
 from corotui.diagnosis.incidents.quiet_period import MARGIN
-from corotui.diagnosis.incidents.selection import IncidentFocus, recent_and_severe
 from corotui.diagnosis.incidents.verification import verify_on_nodes
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
 from corotui.patterns import regex
@@ -97,7 +96,7 @@ async def find_incidents(
     names: Mapping[int, str],
     *,
     timeout: float | None = None,
-    focus: IncidentFocus | None = recent_and_severe,
+    focus: Callable[[IncidentReport], Awaitable[Sequence[Incident]]] | None = None,
     slow_nodes: SlowNodePolicy | None = None,
     readings: ReadReadings = lambda _: (),
 ) -> IncidentReport:
@@ -112,9 +111,16 @@ async def find_incidents(
     report = replace(report, unread=tuple(item for node in nodes for item in node.unread))
     if focus is None:
         return report
-    report = await with_last_errors(shells, index, report, focus(report))
-    report = await with_activity(shells, index, report, focus(report), readings)
-    return report.updated(await verify_on_nodes(shells, index, focus(report)))
+    numbers = [incident.number for incident in await focus(report)]
+    report = await with_last_errors(shells, index, report, _numbered(report, numbers))
+    report = await with_activity(shells, index, report, _numbered(report, numbers), readings)
+    return report.updated(await verify_on_nodes(shells, index, _numbered(report, numbers)))
+
+
+def _numbered(report: IncidentReport, numbers: Sequence[int]) -> list[Incident]:
+    """Each query replaces the incidents that it has completed."""
+    by_number = {incident.number: incident for incident in report.incidents}
+    return [by_number[number] for number in numbers]
 
 
 async def collect_logs(

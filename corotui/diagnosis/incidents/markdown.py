@@ -8,8 +8,10 @@ from corotui.cluster.markdown import bullets, code_block, escaped, table
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
+from corotui.diagnosis.incidents.listing import by_severity, counts_text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport
 from corotui.diagnosis.incidents.presentation import (
+    ALL_INCIDENTS,
     LINK_FAILURES,
     ROLE_LABELS,
     link_sentences,
@@ -19,16 +21,19 @@ from corotui.diagnosis.incidents.presentation import (
 from corotui.diagnosis.incidents.time_text import format_tenths
 
 
-def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> str:
-    """Return a document that explains `incidents`, lists the report's other incidents, and names the logs."""
+def render_markdown(report: IncidentReport, incidents: Sequence[Incident], lead: str = "") -> str:
+    """Return a document that explains `incidents`, and then lists all incidents by severity and names the logs."""
     blocks = ["# Incident report"]
+    if lead:
+        blocks.append(escaped(lead))
+    for incident in incidents:
+        blocks += _incident(incident, report)
     if not report.incidents:
         blocks.append("No incident was found in the logs that are listed below.")
     elif len(report.incidents) > 1 or not incidents:
-        rows = ((format_datetime(item.start), text.headline(item), text.short_cause(item)) for item in report.incidents)
-        blocks.append(table(("Time", "Incident", "Cause"), rows))
-    for incident in incidents:
-        blocks += _incident(incident, report)
+        ranked = by_severity(report.incidents)
+        rows = ((format_datetime(item.start), text.headline(item), text.short_cause(item)) for item in ranked)
+        blocks += [f"## {ALL_INCIDENTS}", f"{counts_text(ranked)}.", table(("Time", "Incident", "Cause"), rows)]
     if report.link_failures:
         blocks += [f"## {LINK_FAILURES}", bullets(sentence.text for sentence in link_sentences(report))]
     blocks += ["## Logs read", bullets(coverage_text(report))]

@@ -8,13 +8,14 @@ from collections.abc import Iterable, Iterator
 from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.evidence import Statement
-from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, Unknown
+from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, LinkFailures, Unknown
 from corotui.diagnosis.incidents.text import Sentence, kept_cause_text, line_location
 from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent
 
 ROLE_LABELS = {EntryRole.CONTEXT: "before", EntryRole.TRIGGER: "cause", EntryRole.RECOVERY: "recovery"}
 """The word beside a timeline entry. Consequences, which are the majority, have none."""
+ALL_INCIDENTS = "All incidents, the most severe first"
 LINK_FAILURES = "Other link failures"
 
 
@@ -34,19 +35,14 @@ def period_text(incident: Incident) -> str:
 
 def link_sentences(report: IncidentReport) -> list[Sentence]:
     """Describe the link failures that belong to no incident."""
-    sentences = []
-    for failures in report.link_failures:
-        texts = [link_failures_text(failures), *map(kept_cause_text, failures.earlier_diagnoses)]
-        if failures.diagnosis is not None:
-            texts.append(kept_cause_text(failures.diagnosis))
-        sentences.append(Sentence(" ".join(texts), failures))
-    return sentences
+    return list(map(link_sentence, report.link_failures))
 
 
-def are_links_graver(report: IncidentReport, incident: Incident) -> bool:
-    """True if a link has failed, and all incidents are orderly stops. The link then comes first."""
-    has_failure = any(not failures.is_test for failures in report.link_failures)
-    return has_failure and all(other.is_orderly for other in (incident, *report.incidents))
+def link_sentence(failures: LinkFailures) -> Sentence:
+    texts = [link_failures_text(failures), *map(kept_cause_text, failures.earlier_diagnoses)]
+    if failures.diagnosis is not None:
+        texts.append(kept_cause_text(failures.diagnosis))
+    return Sentence(" ".join(texts), failures)
 
 
 def quoted_lines(events: Iterable[LogEvent]) -> Iterator[tuple[str, str]]:

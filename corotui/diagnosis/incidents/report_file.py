@@ -20,7 +20,7 @@ def check_report_path(path: Path) -> None:
         raise UsageError(f"The name of the report must end in .md or .html: {path}", changed="")
 
 
-def write_report(path: Path, report: IncidentReport, incidents: Sequence[Incident]) -> None:
+def write_report(path: Path, report: IncidentReport, incidents: Sequence[Incident], lead: str = "") -> None:
     """Write a file that explains `incidents`. Only its owner can read it. Raises UsageError or WorkError."""
     check_report_path(path)
-    write_private(path, _RENDERERS[path.suffix.lower()](report, incidents).encode("utf-8", "replace"))
+    write_private(path, _RENDERERS[path.suffix.lower()](report, incidents, lead).encode("utf-8", "replace"))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.selection import gravest
+from corotui.diagnosis.incidents.severity import gravest
 from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.recognize import message_event
 from tests.support.command_line import CommandLine

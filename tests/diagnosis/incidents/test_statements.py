@@ -21,7 +21,7 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     UnknownKind,
 )
-from corotui.diagnosis.incidents.selection import gravest
+from corotui.diagnosis.incidents.severity import gravest
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogSet
 from tests.support.incident_logs import START, log_set, only_incident

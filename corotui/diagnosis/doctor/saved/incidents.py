@@ -21,7 +21,7 @@ from corotui.diagnosis.incidents.file_errors import with_errors_in_files
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, TriggerKind
 from corotui.diagnosis.incidents.presentation import link_sentences
-from corotui.diagnosis.incidents.selection import gravest
+from corotui.diagnosis.incidents.selection import Question, select
 from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.error_ranking import yearless_time
 from corotui.stack.logs.files import LogFiles
@@ -61,7 +61,7 @@ def incident_results(
         orderly = [incident_finding(incident, why) for incident in report.incidents[-1:] if errors.is_excerpt]
         links = [replace(link, role=Role.PROBLEM) for link in links]
         return IncidentResults((), [*links, *orderly], has_any=bool(report.incidents)), missing
-    worst = gravest(failures)
+    worst = select(replace(report, incidents=tuple(failures)), Question(is_about_files=True)).incident
     newest_first = failures[::-1]
     listed = sorted(newest_first, key=lambda incident: incident is not worst)[:_MAX_INCIDENTS]
     main, *others = with_errors_in_files(errors, index, listed, report.changes)

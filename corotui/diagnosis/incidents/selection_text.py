@@ -1,0 +1,86 @@
+"""The first sentences of an answer: the present state, and whether the explained incident is over."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from statistics import median
+
+from corotui.cluster.phrasing import format_age, format_clock, format_date, format_datetime
+from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LinkFailures
+from corotui.diagnosis.incidents.present import last_onset
+from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_at
+from corotui.diagnosis.incidents.severity import severity_of
+
+_MISSED_ROUNDS = 2  # a loop is over once it has left out this many
+_SEE_DOCTOR = "Run `corotui doctor` for the next step."
+
+
+def lead_text(selection: Selection) -> str:
+    """Return the sentences that precede the incident, or "" if the present state is not known."""
+    present = selection.present
+    if present is None:
+        return ""
+    sentences = [f"Now: {present.summary}."]
+    if selection.unexplained is not None:
+        sentences.append("No incident in the logs explains that.")
+    elif selection.incident is not None:
+        sentences.append(_standing_text(selection, selection.incident, present.at))
+    if present.problems:
+        sentences.append(_SEE_DOCTOR)
+    return " ".join(sentences)
+
+
+def console_lead_text(selection: Selection, now: float) -> str:
+    """Like `lead_text`, below a header that shows the state."""
+    if selection.unexplained is not None:
+        return f"No incident in the logs explains the present problem ({selection.unexplained.text}). {_SEE_DOCTOR}"
+    if selection.present is None or selection.incident is None:
+        return ""
+    standing = _standing_text(selection, selection.incident, now)
+    return f"{standing} {_SEE_DOCTOR}" if selection.present.problems else standing
+
+
+def saved_lead_text(selection: Selection) -> str:
+    """Like `lead_text`, for a file that is read later."""
+    present = selection.present
+    if present is None:
+        return ""
+    state = f"At {format_datetime(present.at)}, the cluster was {present.summary}."
+    return state if selection.unexplained is None else f"{state} No incident in the logs explains that."
+
+
+def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
+    if selection.is_lasting(incident):
+        return "This incident has not ended."
+    if _is_recurring(incident, now):
+        return f"This fault keeps recurring, last {format_age(now - last_onset(incident))} ago."
+    end = ended_at(incident)
+    if end is not None:
+        time = format_clock(end) if format_date(end) == format_date(now) else format_datetime(end)
+        return f"This incident ended at {time}, {format_age(now - end)} ago."
+    age = format_age(now - incident.start)
+    present = selection.present
+    # A disabled resource is no problem, although it has not returned.
+    has_open_outage = any(downtime.ending is DowntimeEnding.ONGOING for downtime in incident.downtimes)
+    if present is not None and present.is_complete and not present.problems and not has_open_outage:
+        return f"This incident began {age} ago, and is over."
+    return f"This incident began {age} ago."
+
+
+def _is_recurring(incident: Incident, now: float) -> bool:
+    if incident.loop is None:
+        return False
+    interval = median(later - earlier for earlier, later in pairwise(incident.loop.times))
+    return now - incident.loop.last <= _MISSED_ROUNDS * interval
+
+
+def leading_link(selection: Selection) -> LinkFailures | None:
+    """Return the link that has failed last, if that is a better answer than the incident."""
+    failed = [item for item in selection.report.link_failures if not item.is_test]
+    latest = max(failed, key=lambda item: item.last, default=None)
+    incident = selection.incident
+    if latest is None or incident is None or selection.reason in (SelectedBy.REQUEST, SelectedBy.PRESENT):
+        return None
+    if not any(severity_of(item).is_failure for item in selection.report.incidents):
+        return latest
+    return latest if selection.reason is SelectedBy.RECENCY and latest.last > incident.end else None
