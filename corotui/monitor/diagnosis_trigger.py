@@ -19,6 +19,8 @@ _PAUSES = (0.0, 0.0, 0.0, 30.0, 60.0, 120.0)
 """The seconds between two diagnoses, by the number of earlier ones for the same symptoms."""
 _RUNS_PER_STEP = 6
 """A large cluster can flap with ever different symptoms. This many diagnoses of any kind count as one repetition."""
+_LASTING = 8.0  # seconds after which unchanged symptoms are a fault of their own, and no longer wait for a pause
+_LONGEST_TICK = 3.0  # seconds between two states of a cluster that has symptoms
 _FIRST_REFRESH = 15.0  # seconds; doubled after each refresh
 _LAST_REFRESH = 900.0
 
@@ -59,18 +61,30 @@ class DiagnosisSchedule:
 
     _runs: list[tuple[float, Symptoms]] = field(default_factory=list)
     _refresh: float = _FIRST_REFRESH
+    _waiting: tuple[Symptoms, float, float] | None = None
+    """The symptoms whose diagnosis is being delayed, and when they were first and last seen."""
 
     def start_for_change(self, symptoms: Symptoms, now: float) -> bool:
         """Return True, and count the diagnosis, if one may start for symptoms that the last one has not seen."""
         self._runs = [(at, seen) for at, seen in self._runs if 0 <= now - at < _WINDOW]
-        same = [at for at, seen in self._runs if seen == symptoms]
-        if same and now - same[-1] < _pause(len(same)):
+        since = now
+        if self._waiting is not None:
+            waiting, first, last = self._waiting
+            if waiting == symptoms and 0 <= now - last <= _LONGEST_TICK:
+                since = first
+        if now - since < _LASTING and self._is_pausing(symptoms, now):
+            self._waiting = (symptoms, since, now)
             return False
-        if self._runs and now - self._runs[-1][0] < _pause(len(self._runs) // _RUNS_PER_STEP):
-            return False
+        self._waiting = None
         self._runs.append((now, symptoms))
         self._refresh = _FIRST_REFRESH
         return True
+
+    def _is_pausing(self, symptoms: Symptoms, now: float) -> bool:
+        same = [at for at, seen in self._runs if seen == symptoms]
+        if same and now - same[-1] < _pause(len(same)):
+            return True
+        return bool(self._runs) and now - self._runs[-1][0] < _pause(len(self._runs) // _RUNS_PER_STEP)
 
     def start_refresh(self, age: float) -> bool:
         """Return True, and count the diagnosis, if one of this age is due again although its symptoms are unchanged."""

@@ -184,6 +184,7 @@ class WatchedRing(Operations):
                         reached_at = time.time()
                         is_first = False
                 else:
+                    stability.note_event(change)
                     self.store.update(ring_events=(*self.state.ring_events, change)[-MAX_RING_EVENTS:])
                 yield change
 

@@ -48,7 +48,7 @@ _METRICS: Final = {
     "node_members": ("Number of members in the node's partition.", "node"),
     "node_ring_sequence": ("Sequence number of the node's ring ID; increases with each new membership.", "node"),
     "retransmits": ("Messages retransmitted since corosync started on the node.", "node"),
-    "unstable": ("Whether the last hour had an unplanned loss of the token or of quorum, or repeated failures.", ""),
+    "unstable": ("Whether the last hour had an unexplained loss of the token or quorum, or repeated failures.", ""),
     "disturbances": ("Number of unplanned disturbances of the ring in the last hour, by kind.", "kind"),
     "observed_seconds": ("The part of the last hour for which corosync's log is known.", ""),
     "token_timeout_seconds": ("The token timeout that the nodes are running with.", ""),

@@ -23,6 +23,7 @@ from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.overview.grid import RowKind
 from corotui.monitor.overview.model import Overview, Trouble, are_services_unread, make_overview
 from corotui.monitor.overview.text import MAX_TROUBLES, describe_trouble
+from corotui.monitor.stability.model import DisturbanceKind
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
@@ -61,7 +62,7 @@ def render_header(
     branded = StyledLine(" ", ("corotui", "accent"), "  ", name)
     ring = state.ring
     has_responded = ring is not None and any(node.taken_at for node in ring.nodes)
-    is_monitored = has_responded and (state.step is Step.RING or state.is_formed)
+    is_monitored = has_responded and (state.step is Step.RING or state.is_formed or _has_had_members(ring))
     if ring is None or not is_monitored or runs_only_default_conf(ring.nodes):
         nodes = format_count(len(state.cluster.nodes), "node")
         return spread(branded, StyledLine(nodes, faint(_SEPARATOR), _describe_setup(state), " "), context.width)
@@ -95,6 +96,13 @@ def render_header(
                 return spread(left, right, context.width).styled(style)
     left = next((left for left in lefts if left.width <= context.width), lefts[-1])
     return left.pad(context.width).styled(style)
+
+
+def _has_had_members(ring: Ring | None) -> bool:
+    """True if the logs or the history show that a node has left the cluster, which therefore had formed."""
+    if ring is None or ring.stability is None:
+        return False
+    return any(item.kind is DisturbanceKind.ABSENCE for item in ring.stability.past.disturbances)
 
 
 def diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:

@@ -21,7 +21,7 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.health import HealthKind
+from corotui.monitor.health import HealthKind, flapping_now
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
@@ -29,7 +29,6 @@ from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.services.coverage import describe_no_failure, describe_untested_clients
-from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.stability.text import describe_counts, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus
 
@@ -87,12 +86,12 @@ def render_problems(
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
-    if not rows and ring.stability is not None and ring.stability.is_unstable:
-        is_only_token = ring.stability.losses and not ring.stability.unplanned(DisturbanceKind.QUORUM_LOST)
-        text = describe_margin(ring.stability) if is_only_token else describe_counts(ring.stability)
-        rows += context.text(text, style="needs", first=mark("needs"))
-    if not rows and not overview.troubles:
+    if rows or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles):
+        return rows  # the past must not seem to explain a present trouble
+    if not flapping_now(ring):
         rows += _render_no_failure(ring, context)
+    if ring.stability is not None and ring.stability.is_unstable:
+        rows += context.text(describe_counts(ring.stability), style="needs", first=mark("needs"))
     return rows
 
 

@@ -47,7 +47,8 @@ def logged_past(ring: Ring, logs: Mapping[str, NodeLog]) -> RingPast:
             starts[view.name] = restarts(lines, view, logs[view.name])
             of_nodes += [interval for run in runs for interval in logged_intervals(lines, view, run)]
     intervals = combined(of_nodes)
-    found = (*find_disturbances(lines, intervals), *total_outages(lines, starts))
+    found = find_disturbances(lines, intervals)
+    found += tuple(total_outages(lines, starts, found))
     disturbances = tuple(sorted(found, key=attrgetter("at")))
     return RingPast(disturbances, observed, timeout=lines.setup.timers.timeout, intervals=intervals)
 

@@ -5,15 +5,13 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from math import inf
 from operator import attrgetter
 
-from corotui.cluster.short_names import short_name
+from corotui.monitor.stability.explanations import KnownEvents
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import quorum_losses, reformings
 from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval, series_in
-from corotui.monitor.stability.requested_fencing import is_requested_fencing
 from corotui.monitor.stability.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -21,12 +19,8 @@ from corotui.stack.logs.model import LogEvent
 _SLACK = 1.0  # seconds by which the nodes' clocks and timers differ
 _SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs again
 _BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
-_TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
-_TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
 _OVERLAPPING = 5  # the most losses that can last at the same time, in different partitions
 _AT = attrgetter("at")
-_COSTING_VOTES = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE)
-_TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
 
 
 def find_disturbances(lines: RingLines, intervals: Sequence[Interval]) -> tuple[Disturbance, ...]:
@@ -36,12 +30,10 @@ def find_disturbances(lines: RingLines, intervals: Sequence[Interval]) -> tuple[
     found = [*losses, *_late_tokens(lines, losses), *_pauses(lines)]
     found += [failure for failure, _ in _link_failures(lines, losses, absences)]
     found += _bursts(lines)
-    marked = [replace(item, is_planned=True) if _is_planned(lines, item) else item for item in found]
-    causes = [item for item in (*marked, *absences) if item.kind in _COSTING_VOTES]
-    inquorate = quorum_losses(lines, intervals)
-    marked += [replace(loss, is_planned=_is_planned_quorum_loss(lines, loss, causes)) for loss in inquorate]
-    marked += reformings(lines, losses)
-    return tuple(sorted((*marked, *absences), key=_AT))
+    known = KnownEvents(lines, losses)
+    explained = [known.explain(item) for item in (*found, *absences)]
+    inquorate = [known.explain_quorum_loss(loss, explained) for loss in quorum_losses(lines, intervals)]
+    return tuple(sorted((*explained, *inquorate, *reformings(lines, losses)), key=_AT))
 
 
 def _simultaneous(events: Iterable[LogEvent], seconds: Callable[[float], float]) -> Iterator[list[LogEvent]]:
@@ -166,13 +158,12 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
         for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
             if at < absent_until.get(node, -inf):
                 continue
-            joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if _rejoins(lines, event, node))
+            joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if lines.has_rejoined(event, node))
             seconds = next((round(event.at - at, 2) for event in joins), None)
             if seconds is None and _leaves_again(lines, departures, group[0], node):
                 seconds = 0.0  # the line about its return is missing
             absent_until[node] = inf if seconds is None else at + seconds
-            is_planned = is_orderly or _was_stopped(lines, node, at) or _is_provoked(lines, at, (node,))
-            yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_planned)
+            yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_orderly)
 
 
 def _departures(lines: RingLines) -> list[LogEvent]:
@@ -191,12 +182,6 @@ def _leaves_again(lines: RingLines, departures: Sequence[LogEvent], first: LogEv
     return any(node in map(lines.name, event.left) for event in later)
 
 
-def _was_stopped(lines: RingLines, node: str, left_at: float) -> bool:
-    """True if a node was stopped before it cost the token. Its leave message can be lost if all nodes restart."""
-    timeout = lines.timeout(left_at)
-    return bool(lines.find(LogKind.COROSYNC_STOPPING, left_at - 3 * timeout, left_at - timeout, node))
-
-
 def _cut_off_witness(lines: RingLines, memberships: Sequence[LogEvent]) -> tuple[str, ...]:
     """Return a node that has given up the others before they gave it up. They then log that it has left and joined."""
     first = memberships[0]
@@ -208,10 +193,6 @@ def _cut_off_witness(lines: RingLines, memberships: Sequence[LogEvent]) -> tuple
         if event.node in others and list(map(lines.name, event.left)) == [first.node]:
             return (first.node,)
     return ()
-
-
-def _rejoins(lines: RingLines, membership: LogEvent, node: str) -> bool:
-    return membership.node != node and node in map(lines.name, membership.joined)
 
 
 def link_failures(lines: RingLines, losses: Sequence[Disturbance]) -> list[tuple[Disturbance, list[LogEvent]]]:
@@ -271,44 +252,3 @@ def _is_to_absent_node(
             return True  # it had died, and so has the witness before it could log the loss
     stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - _SLACK, failure.at + _SLACK)
     return any(stop.node in ends for stop in stops)
-
-
-# Planned work
-
-
-def _is_planned(lines: RingLines, item: Disturbance) -> bool:
-    if item.kind is DisturbanceKind.PAUSE or item.cause is DisturbanceCause.PAUSE:
-        return False
-    since = item.at - lines.timeout(item.at) - 2 * _SLACK
-    for stop in lines.find(LogKind.COROSYNC_STOPPING, since, item.at):
-        if not item.nodes or stop.node in item.nodes:
-            return True
-    if lines.find(LogKind.CONFIG_RELOAD, since, item.at):
-        return True
-    tests = lines.find(LogKind.FAILOVER_TEST, since - _TEST_LINK, item.at)
-    if item.kind is not DisturbanceKind.TOKEN_LOST and any(test.action == "link" for test in tests):
-        return True
-    return _is_provoked(lines, item.at, item.nodes)
-
-
-def _is_planned_quorum_loss(lines: RingLines, loss: Disturbance, causes: Sequence[Disturbance]) -> bool:
-    since = loss.at - 3 * lines.timeout(loss.at)
-    near = [item for item in causes if since <= item.at <= loss.at + _SLACK]
-    if near:
-        return all(item.is_planned for item in near)
-    return _is_planned(lines, replace(loss, nodes=()))
-
-
-def _is_provoked(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
-    return _is_tested(lines, at, nodes) or is_requested_fencing(lines, at, nodes)
-
-
-def _is_tested(lines: RingLines, at: float, nodes: Sequence[str]) -> bool:
-    """True shortly after a failover test has announced a fault. Pacemaker's name for a node may have a domain."""
-    short_names = {short_name(node) for node in nodes}
-    known = {short_name(name) for name in lines.setup.names.values()}
-    for test in lines.find(LogKind.FAILOVER_TEST, at - 3 * lines.timeout(at) - _TEST_FAULT, at):
-        target = short_name(test.target)
-        if test.action in _TESTS_OF_NODES and (not nodes or target in short_names or target not in known):
-            return True
-    return False

@@ -3,27 +3,28 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Sequence
 
+from corotui.cluster.extent import belongs_to, lasting, moment
+from corotui.monitor.stability.model import MANY_FAILURES as MANY_FAILURES
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, FlappingLink
 
-MANY_FAILURES: Final = 3
-"""The number of failures in an hour that shows a recurring fault."""
 _SHORTEST_CALM = 60.0  # seconds without a failure after which a link may have stopped flapping
 _LONGEST_CALM = 600.0
+_SHORT_FAILURE = 10.0  # seconds within which knet may notice a failure on only some of its paths
 _LONGEST_FAILURE = 60.0  # seconds after which a link that has not come back is simply down
 
 
-def flapping_links(disturbances: Iterable[Disturbance], now: float) -> tuple[FlappingLink, ...]:
-    """Return the links with repeated unplanned failures, the most frequent first. Each failure counts for one."""
+def flapping_links(disturbances: Sequence[Disturbance], now: float) -> tuple[FlappingLink, ...]:
+    """Return the links that have repeatedly failed without an explanation and come back, the most frequent first."""
     by_link: dict[int | None, list[Disturbance]] = defaultdict(list)
     for item in disturbances:
-        if item.kind is DisturbanceKind.LINK_FAILURE and not item.is_planned:
+        if item.kind is DisturbanceKind.LINK_FAILURE and not item.is_explained and item.seconds is not None:
             by_link[item.link].append(item)
     found = []
     for failures in by_link.values():
-        found += [_flapping(series, now) for series in by_common_end(failures) if len(series) >= MANY_FAILURES]
+        repeated = [series for series in by_common_end(failures) if len(series) >= MANY_FAILURES]
+        found += [_flapping(series, disturbances, now) for series in repeated]
     return tuple(sorted(found, key=lambda link: -link.count))
 
 
@@ -40,11 +41,16 @@ def _largest_series(failures: Sequence[Disturbance]) -> list[Disturbance]:
     ends = dict.fromkeys(item.nodes for item in failures)
 
     def series_of(nodes: tuple[str, ...]) -> list[Disturbance]:
-        if len(nodes) == 1:  # a short failure of a port may be noticed on only one of its paths
-            return [item for item in failures if nodes[0] in item.nodes]
-        return [item for item in failures if item.nodes == nodes]
+        return [item for item in failures if _fits(item, nodes)]
 
     return max(map(series_of, ends), key=len, default=[])
+
+
+def _fits(failure: Disturbance, ends: tuple[str, ...]) -> bool:
+    """A short failure of a node's port may be noticed on only one of its paths. A longer one may be the peer's."""
+    if len(ends) == 1 and (failure.seconds or 0.0) < _SHORT_FAILURE:
+        return ends[0] in failure.nodes
+    return failure.nodes == ends
 
 
 def common_ends(failures: Sequence[Disturbance]) -> tuple[str, ...] | None:
@@ -57,11 +63,32 @@ def common_ends(failures: Sequence[Disturbance]) -> tuple[str, ...] | None:
     return min((item.nodes for item in failures), key=len)
 
 
-def _flapping(series: Sequence[Disturbance], now: float) -> FlappingLink:
+def _flapping(series: list[Disturbance], disturbances: Sequence[Disturbance], now: float) -> FlappingLink:
+    """The series lasts while the link keeps its pace, and until the next other fault of its link or its nodes."""
     last = series[-1]
+    ends = common_ends(series) or ()
     interval = (last.at - series[-MANY_FAILURES].at) / (MANY_FAILURES - 1)
-    if last.seconds is None:
-        is_ongoing = now - last.at < _LONGEST_FAILURE
-    else:
-        is_ongoing = now - last.at - last.seconds < min(_LONGEST_CALM, max(_SHORTEST_CALM, 2 * interval))
-    return FlappingLink(last.link, common_ends(series) or (), len(series), is_ongoing, tuple(series))
+    calm = min(_LONGEST_CALM, max(_SHORTEST_CALM, 2 * interval))
+    awaited_until = last.extent.until + calm
+    longest = max(item.seconds or 0.0 for item in series)
+    patience = min(_LONGEST_FAILURE, max(_SHORT_FAILURE, 2 * longest))
+    is_ongoing = now < awaited_until
+    for item in _later_faults(last, ends, disturbances):
+        is_present = item.kind is DisturbanceKind.LINK_FAILURE and item.seconds is None and not item.is_explained
+        if is_present and _fits(item, ends) and item.at < awaited_until and now - item.at < patience:
+            series = [*series, item]
+            is_ongoing = True
+        else:
+            return FlappingLink(last.link, ends, len(series), False, tuple(series))
+    return FlappingLink(last.link, ends, len(series), is_ongoing, tuple(series))
+
+
+def _later_faults(last: Disturbance, ends: tuple[str, ...], disturbances: Sequence[Disturbance]) -> list[Disturbance]:
+    """Return what has happened to a link and its nodes since its last failure that has ended."""
+    afterwards = lasting(last.extent.until, subjects=ends)
+    found = []
+    for item in disturbances:
+        is_of_link = item.kind is DisturbanceKind.LINK_FAILURE and item.link in (last.link, None) and item is not last
+        if (is_of_link or item.kind is DisturbanceKind.ABSENCE) and belongs_to(moment(item.at, item.nodes), afterwards):
+            found.append(item)
+    return found

@@ -18,8 +18,11 @@ from corotui.stack.logs.model import LogEvent
 if TYPE_CHECKING:
     from corotui.monitor.model import LinkEnds
 
-FENCING_KINDS: Final = (LogKind.FENCE_REQUESTED, LogKind.FENCE_RESULT)
-"""These lines of Pacemaker can explain a loss, but do not show that corosync was running."""
+EXPLAINING_KINDS: Final = (
+    *(LogKind.FENCE_REQUESTED, LogKind.FENCE_DEVICE_RESULT, LogKind.FENCE_RESULT),
+    LogKind.UNIT_DIED,
+)
+"""These lines of Pacemaker and systemd can explain a loss, but do not show that corosync was running."""
 _NEAR = 90.0  # seconds around a loss for which its timeout is assumed
 _AT = attrgetter("at")
 
@@ -48,7 +51,7 @@ class RingLines:
                 self._paths[event.node, self.path(event)].append(event)
             self._events[event.kind, ""].append(event)
             self._events[event.kind, event.node].append(event)
-            if event.kind not in FENCING_KINDS:
+            if event.kind not in EXPLAINING_KINDS:
                 self._events[None, event.node].append(event)
         self._times = {key: list(map(_AT, events)) for key, events in self._events.items()}
 
@@ -101,6 +104,10 @@ class RingLines:
             if changes[position].kind is LogKind.LINK_UP:
                 return changes[position]
         return None
+
+    def has_rejoined(self, membership: LogEvent, node: str) -> bool:
+        """True if another node has logged that `node` joined. A starting node also logs that about itself."""
+        return membership.node != node and node in map(self.name, membership.joined)
 
     def name(self, node_id: int) -> str:
         return self.setup.names.get(node_id, str(node_id))

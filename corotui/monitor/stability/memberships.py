@@ -8,6 +8,7 @@ from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
+from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.model import (
     Disturbance,
@@ -85,7 +86,9 @@ def _quorum_loss(lines: RingLines, period: Period, affected: Sequence[Interval])
     return Disturbance(DisturbanceKind.QUORUM_LOST, period.since, seconds, () if is_majority else nodes)
 
 
-def total_outages(lines: RingLines, restarts: Mapping[str, Sequence[Restart]]) -> Iterator[Disturbance]:
+def total_outages(
+    lines: RingLines, restarts: Mapping[str, Sequence[Restart]], disturbances: Sequence[Disturbance]
+) -> Iterator[Disturbance]:
     """Yield each first start after a failure that no node was left to log. `restarts` has the nodes with a log.
 
     A running node would have logged something about a starting one.
@@ -94,13 +97,24 @@ def total_outages(lines: RingLines, restarts: Mapping[str, Sequence[Restart]]) -
         return
     nodes = tuple(sorted(restarts)) if len(restarts) < len(lines.setup.names) else ()
     for at in {restart.at for own in restarts.values() for restart in own} - {inf}:
-        awaited = []
-        for own in restarts.values():
+        awaited = {}
+        for node, own in restarts.items():
             position = bisect_left(own, at, key=attrgetter("at"))
             if position < len(own) and own[position].seen_at < at:
-                awaited.append(own[position])
-        if len(awaited) == len(restarts) and any(restart.is_after_failure for restart in awaited):
+                awaited[node] = own[position]
+        if len(awaited) < len(restarts):
+            continue
+        if any(_has_failed_unseen(node, restart, at, disturbances) for node, restart in awaited.items()):
             yield Disturbance(DisturbanceKind.ALL_DOWN, at, nodes=nodes)
+
+
+def _has_failed_unseen(node: str, restart: Restart, until: float, disturbances: Sequence[Disturbance]) -> bool:
+    """False for a node whose loss the others have logged, and which stayed down while they were stopped."""
+    if not restart.is_after_failure:
+        return False
+    down = lasting(restart.seen_at, until, [node])
+    absences = (item for item in disturbances if item.kind is DisturbanceKind.ABSENCE)
+    return not any(belongs_to(moment(absence.at, absence.nodes), down) for absence in absences)
 
 
 def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:

@@ -77,6 +77,7 @@ def merged_disturbances(earlier: RingPast, fresh: RingPast) -> tuple[Disturbance
             is_vaguer = _is_vaguer(found[position], item, fresh) and not _has_more_witnesses(fresh, earlier, item)
             if is_vaguer or _has_more_witnesses(earlier, fresh, item):
                 found[position] = replace(item, seconds=found[position].seconds) if item.seconds is None else item
+            found[position] = _with_explanation(found[position], item, fresh.disturbances[position])
         elif _witnesses(earlier, item.at) > _witnesses(fresh, item.at) and item.seconds:
             kept.append(item)
         elif not _is_refuted(item, fresh, observed) and not _is_one_sided(item, earlier, fresh):
@@ -85,6 +86,14 @@ def merged_disturbances(earlier: RingPast, fresh: RingPast) -> tuple[Disturbance
         if position not in unmatched or not _is_one_sided(item, fresh, earlier):
             kept.append(item)
     return tuple(sorted(kept, key=_AT))
+
+
+def _with_explanation(item: Disturbance, earlier: Disturbance, later: Disturbance) -> Disturbance:
+    """Only one node logs a crash or a request to fence, and only a monitor knows a diagnosis."""
+    source = later if later.explained_by else earlier
+    if source.explained_by is None:
+        return item
+    return replace(item, nodes=source.nodes, cause=source.cause, explained_by=source.explained_by)
 
 
 def _has_more_witnesses(past: RingPast, other: RingPast, item: Disturbance) -> bool:

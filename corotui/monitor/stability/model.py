@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import field
 from enum import StrEnum
+from math import inf
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.cluster.extent import Extent, lasting
 from corotui.monitor.json_form import TRANSIENT
 
 RECENT: Final = 3600.0
 """The seconds for which a disturbance counts for the state of the cluster."""
 WEEK: Final = 7 * 86400.0
+MANY_FAILURES: Final = 3
+"""The number of failures in an hour that shows a recurring fault."""
 USUAL_TIMEOUT: Final = 3.0
 """The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
 
@@ -36,6 +41,7 @@ class DisturbanceKind(StrEnum):
 
 
 _SEVERE = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.QUORUM_LOST, DisturbanceKind.REFORMING, DisturbanceKind.ALL_DOWN)
+_WAITS = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
 
 
 class DisturbanceCause(StrEnum):
@@ -45,7 +51,18 @@ class DisturbanceCause(StrEnum):
     NETWORK = "network"
     PAUSE_OR_NETWORK = "pause-or-network"
     NO_RESPONSE = "no-response"
-    """The node left without a message, and no log of its own explains that."""
+    """The node went silent without a leave message. `explained_by` has the reason, if that is known."""
+
+
+class KnownCause(StrEnum):
+    """A known event that has caused a disturbance, which therefore says nothing about the ring's reliability."""
+
+    FENCING = "fencing"
+    """The fencing of the node came first, whoever requested it."""
+    CRASH = "crash"
+    """systemd has logged that corosync crashed or was killed."""
+    SETTING = "setting"
+    """While the link was down, the doctor found a setting that breaks it, such as a firewall rule."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +88,22 @@ class Disturbance:
     """Whether a failover test, a requested fencing, a reload or an orderly stop explains it."""
     timeout: float | None = None
     """For a lost or late token, the token timeout at that time. Null if it is unknown."""
+    explained_by: KnownCause | None = None
+    """The fencing, crash of corosync or diagnosed setting that has caused it. It is then not a sign of instability."""
+
+    @property
+    def is_explained(self) -> bool:
+        """True if it was planned, or if a known event has caused it."""
+        return self.is_planned or self.explained_by is not None
+
+    @property
+    def extent(self) -> Extent:
+        """When an absence or the failure of a link lasted, and its nodes."""
+        return lasting(self.at, inf if self.seconds is None else self.at + self.seconds, self.nodes)
+
+    def has_led_to(self, absence: Disturbance) -> bool:
+        """True if this is the token loss after which a node was absent."""
+        return 0 <= absence.at - self.at <= (self.seconds or 0.0)
 
     @property
     def node(self) -> str | None:
@@ -292,33 +325,55 @@ class Stability:
         """Return the disturbances of these kinds that were not planned."""
         return [item for item in self.disturbances if item.kind in kinds and not item.is_planned]
 
+    def unexplained(self, *kinds: DisturbanceKind) -> list[Disturbance]:
+        """Return the disturbances of these kinds that were not planned, and that no known event has caused."""
+        return [item for item in self.unplanned(*kinds) if not item.is_explained]
+
+    def departures(self, explanation: KnownCause) -> list[Disturbance]:
+        """Return one disturbance for each unplanned fencing or crash. A node that is back in time is never absent."""
+        found = self.unplanned(DisturbanceKind.ABSENCE, DisturbanceKind.TOKEN_LOST)
+        absences = [item for item in found if item.kind is DisturbanceKind.ABSENCE]
+        departures = []
+        for item in found:
+            is_repeated = item.kind is DisturbanceKind.TOKEN_LOST and any(map(item.has_led_to, absences))
+            if item.explained_by is explanation and not is_repeated:
+                departures.append(item)
+        return departures
+
+    @property
+    def crashing(self) -> dict[str, int]:
+        """The number of crashes of each node on which corosync keeps crashing."""
+        counts = Counter(node for item in self.departures(KnownCause.CRASH) for node in item.nodes)
+        return {node: count for node, count in counts.most_common() if count >= MANY_FAILURES}
+
     @property
     def losses(self) -> list[Disturbance]:
-        """The unplanned token losses."""
-        return self.unplanned(DisturbanceKind.TOKEN_LOST)
+        """The unexplained token losses."""
+        return self.unexplained(DisturbanceKind.TOKEN_LOST)
 
     @property
     def is_unstable(self) -> bool:
-        """True if the hour had an unplanned loss of the token or of quorum, or something that kept failing."""
-        return bool(self.unplanned(*_SEVERE) or self.flapping)
-
-    @property
-    def waits(self) -> list[Disturbance]:
-        """The lost and late tokens that were not planned."""
-        return self.unplanned(DisturbanceKind.TOKEN_LOST, DisturbanceKind.TOKEN_LATE)
+        """True if the hour had an unexplained loss of the token or of quorum, or something that kept failing."""
+        return bool(self.unexplained(*_SEVERE) or self.flapping or self.crashing)
 
     @property
     def longest_wait(self) -> Disturbance | None:
-        """The lost or late token for which the ring waited longest, or None if no such wait was logged."""
-        return max(
-            self.waits, key=lambda item: (item.kind is DisturbanceKind.TOKEN_LOST, item.seconds or 0.0), default=None
-        )
+        """The lost or late token for which the ring waited longest. No timeout is long enough for an explained one."""
+        return _longest(self.unexplained(*_WAITS))
+
+    def seconds_of(self, wait: Disturbance) -> float | None:
+        """Return the length of a wait. One without a logged end has reached the timeout."""
+        return wait.seconds or wait.timeout or self.timers.timeout
 
     @property
     def longest_wait_seconds(self) -> float | None:
-        """The length of `longest_wait`. Without one, the longest sampled wait, which was up to 1.5 s longer."""
-        wait = self.longest_wait
+        """The longest unplanned wait. If none was logged, the longest sampled wait, which was up to 1.5 s longer."""
+        wait = _longest(self.unplanned(*_WAITS))
         if wait is not None:
-            return wait.seconds or wait.timeout or self.timers.timeout
+            return self.seconds_of(wait)
         recent = (reading.wait for reading in self.past.readings if reading.at >= self.until - RECENT)
         return max((seconds for seconds in recent if seconds is not None), default=None)
+
+
+def _longest(waits: Iterable[Disturbance]) -> Disturbance | None:
+    return max(waits, key=lambda item: (item.kind is DisturbanceKind.TOKEN_LOST, item.seconds or 0.0), default=None)

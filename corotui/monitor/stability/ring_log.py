@@ -1,4 +1,4 @@
-"""Reads what corosync and the fencer have logged on one node. The time does not depend on the size of the journal."""
+"""Reads one node's lines about corosync and fencings. The time does not depend on the size of the journal."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from corotui.cluster.text import lines_of, parse_int
 from corotui.errors import CorotuiError
 from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
-from corotui.monitor.stability.lines import FENCING_KINDS
+from corotui.monitor.stability.lines import EXPLAINING_KINDS
 from corotui.monitor.stability.model import RECENT
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
@@ -27,14 +27,15 @@ _KINDS = (
     *(LogKind.TOKEN_LOST, LogKind.TOKEN_LATE, LogKind.PAUSE, LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.RETRANSMIT),
     *(LogKind.MEMBERSHIP, LogKind.COROSYNC_STOPPING, LogKind.CONFIG_RELOAD, LogKind.FAILOVER_TEST),
     *(LogKind.COROSYNC_STARTED, LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED, LogKind.LEAVE_MISSING),
-    *FENCING_KINDS,
+    *EXPLAINING_KINDS,
 )
 _RECENT_LIMITS = ("5000", "2")  # the entries and the seconds for the last hour; `status` waits for them
 _LIMITS = ("50000", "15")
 _FIRST_MEMBERSHIP = 60.0  # seconds within which a starting corosync has formed a membership of its own
 _COPY = 0.1  # seconds within which the journal gets a message twice, from syslog and from stderr
 
-_PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui", "pacemaker-fenced")))
+_PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui", "pacemaker-fenced", "systemd")))
+_UNIT = "corosync.service"
 _BOOTED = "f77379a8490b408bbe5f6940505a777b"  # the ID of "Journal started"
 _SHUT_DOWN = "Journal stopped"  # journald's last line
 _SUPPRESSED = "a596d6fe7bfa4994828e72309e95d61e"  # the ID of "Suppressed N messages" in systemd's catalog
@@ -55,7 +56,8 @@ ring_log() (
         accepting 124 newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" \
             SYSLOG_IDENTIFIER=corosync SYSLOG_IDENTIFIER=corotui _UID=0 \
             SYSLOG_IDENTIFIER=pacemaker-fenced SYSLOG_IDENTIFIER=stonith-ng \
-            + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver || echo failed
+            + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver \
+            + _PID=1 UNIT={_UNIT} || echo failed
     }} | awk -v most="$2" -v first="${{first%% *}}" -v phrases={command(_PHRASES)} '
         BEGIN {{ count = split(phrases, phrase, "|") }}
         $0 == "failed" {{ failed = 1; exit }}
@@ -196,6 +198,8 @@ def _distinct_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
     logged = (LogLine(line.at, line.node, line.program, line.text, line.pid, source=JOURNAL) for line in lines)
     for event in parse_events(logged):
         key = (event.kind, event.node_id, event.link, event.ring, event.target, event.client)
+        if event.kind is LogKind.UNIT_DIED and event.unit != _UNIT:
+            continue
         if event.kind in _KINDS and event.line.at - seen.get(key, 0.0) > _COPY:
             seen[key] = event.line.at
             events.append(event)

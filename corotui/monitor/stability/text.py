@@ -16,6 +16,7 @@ from corotui.monitor.stability.model import (
     DisturbanceCause,
     DisturbanceKind,
     FlappingLink,
+    KnownCause,
     Period,
     Stability,
 )
@@ -23,6 +24,7 @@ from corotui.monitor.stability.model import (
 _SAME_MEMBERSHIP = 10.0  # seconds from the end of a loss until monitoring reports the new membership
 _UNDATED = 12 * 3600.0  # seconds for which the time of day is unambiguous
 _WHOLE_HOUR = RECENT - 60
+_OF_NODES = (KnownCause.CRASH, KnownCause.FENCING)
 _NOUNS = {
     DisturbanceKind.TOKEN_LATE: "late token",
     DisturbanceKind.PAUSE: "pause",
@@ -50,13 +52,15 @@ def describe_instability(stability: Stability) -> str:
     for link in stability.flapping:
         if link.is_ongoing:  # it takes the place of "paths down"
             return f"{describe_links(link)} keeps failing"
+    for node, count in stability.crashing.items():
+        return f"corosync crashed {count} times on {node} in the last hour"
     for item in stability.unplanned(DisturbanceKind.ALL_DOWN):
         return f"{_all_or(item.nodes)} were down in the last hour"
-    if any(not item.nodes for item in stability.unplanned(DisturbanceKind.QUORUM_LOST)):
+    if any(not item.nodes for item in stability.unexplained(DisturbanceKind.QUORUM_LOST)):
         return "quorum was lost in the last hour"
     if stability.losses:
         return f"{count_losses(len(stability.losses))} in the last hour"
-    if stability.unplanned(DisturbanceKind.QUORUM_LOST):
+    if stability.unexplained(DisturbanceKind.QUORUM_LOST):
         return "a node lost quorum in the last hour"
     if stability.flapping:
         return f"{describe_links(stability.flapping[0])} failed {stability.flapping[0].count} times in the last hour"
@@ -72,8 +76,13 @@ def describe_counts(stability: Stability) -> str:
         counts.append(_count_quorum_losses(found))
     if stability.losses:
         counts.append(count_losses(len(stability.losses)))
+    if found := stability.departures(KnownCause.CRASH):
+        crashes = "1 crash" if len(found) == 1 else f"{len(found)} crashes"
+        counts.append(f"{crashes} of corosync on {_nodes_of(found)}")
+    if found := stability.departures(KnownCause.FENCING):
+        counts.append(f"{format_count(len(found), 'fencing')} of {_nodes_of(found)}")
     for kind, noun in _NOUNS.items():
-        found = stability.unplanned(kind)
+        found = [item for item in stability.unplanned(kind) if item.explained_by not in _OF_NODES]
         if found and kind is DisturbanceKind.LINK_FAILURE and (link := _common_link(found)):
             counts.append(f"{format_count(len(found), 'failure')} of {link}")
         elif found and kind is DisturbanceKind.LINK_FAILURE and stability.flapping:
@@ -97,10 +106,14 @@ def _all_or(nodes: Sequence[str]) -> str:
     return format_list(nodes, most=3) or "all nodes"
 
 
+def _nodes_of(disturbances: Sequence[Disturbance]) -> str:
+    return format_list(sorted({node for item in disturbances for node in item.nodes}), most=2)
+
+
 def _count_quorum_losses(losses: Sequence[Disturbance]) -> str:
     count = "1 loss of quorum" if len(losses) == 1 else f"{len(losses)} losses of quorum"
     if all(item.nodes for item in losses):
-        count += f" on {format_list(sorted({node for item in losses for node in item.nodes}), most=2)}"
+        count += f" on {_nodes_of(losses)}"
     if any(item.seconds is None for item in losses):
         return count
     return f"{count} for {_format_wait(round(sum(item.seconds or 0.0 for item in losses), 1))}"
@@ -119,7 +132,7 @@ def describe_margin(stability: Stability) -> str:
     timers = stability.timers
     wait = stability.longest_wait
     if wait is not None:
-        return _describe_wait(wait, stability.longest_wait_seconds, wait.timeout or timers.timeout)
+        return _describe_wait(wait, stability.seconds_of(wait), wait.timeout or timers.timeout)
     if not stability.observed:
         return ""
     if timers.timeout is None:
@@ -127,7 +140,9 @@ def describe_margin(stability: Stability) -> str:
     if timers.resolution is None:
         return "The token margin is unknown, because this corosync does not log late tokens."
     limit = format_timer(timers.resolution)
-    return f"The token margin is enough: no wait reached {limit}, and the timeout is {format_timer(timers.timeout)}."
+    has_loss = any(item.kind is DisturbanceKind.TOKEN_LOST for item in stability.disturbances)
+    none = "no unexplained wait" if has_loss else "no wait"
+    return f"The token margin is enough: {none} reached {limit}, and the timeout is {format_timer(timers.timeout)}."
 
 
 def _describe_wait(wait: Disturbance, seconds: float | None, timeout: float | None) -> str:
@@ -144,6 +159,10 @@ def _describe_wait(wait: Disturbance, seconds: float | None, timeout: float | No
 def describe_cause(item: Disturbance) -> str:
     """Return a clause such as "corosync paused on node2"."""
     nodes = format_list(item.nodes, most=3)
+    if item.explained_by is KnownCause.FENCING:
+        return f"{nodes} was fenced"
+    if item.explained_by is KnownCause.CRASH:
+        return f"corosync crashed on {nodes}"
     if item.cause is DisturbanceCause.PAUSE:
         return f"corosync paused on {nodes}"
     if item.cause is DisturbanceCause.NO_RESPONSE:
@@ -182,6 +201,8 @@ def describe_disturbance(item: Disturbance) -> Wording:
             text = "many messages were retransmitted"
         case DisturbanceKind.ABSENCE:
             text = f"{item.node} left" if item.is_planned else f"{item.node} was lost"
+            if item.explained_by is not None:
+                text = describe_cause(item)
             details.append("not back yet" if item.seconds is None else _describe_absence(item.seconds))
         case DisturbanceKind.QUORUM_LOST:
             text = f"{format_list(item.nodes, most=3) or 'the cluster'} lost quorum"

@@ -11,9 +11,10 @@ from operator import attrgetter
 
 from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
-from corotui.monitor.model import Ring, responding_views
+from corotui.monitor.model import Ring, RingEvent, responding_views
 from corotui.monitor.services.query import OpenShell
 from corotui.monitor.stability.assessment import assess, logged_past
+from corotui.monitor.stability.diagnosed import DiagnosedSettings
 from corotui.monitor.stability.merging import merged_intervals, merged_past, past_after
 from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability
 from corotui.monitor.stability.readings import ReadingLog
@@ -50,6 +51,7 @@ class StabilityWatch:
         self._unlogged: frozenset[str] = frozenset()
         """The nodes that have answered without a usable log."""
         self._readings = ReadingLog()
+        self._diagnosed = DiagnosedSettings()
         self._stability: Stability | None = None
 
     def signal(self) -> None:
@@ -59,6 +61,10 @@ class StabilityWatch:
     def note_failing(self, services: frozenset[str]) -> None:
         """Show these started services as down from the next state on, because their checks fail."""
         self._readings.failing = services
+
+    def note_event(self, event: RingEvent) -> None:
+        """Note an event of the monitor. A diagnosis can explain the failure of a link."""
+        self._diagnosed.note(event)
 
     def added_to(self, ring: Ring, now: float) -> Ring:
         """Return the cluster state with its stability, which is None until the logs have been read."""
@@ -88,8 +94,9 @@ class StabilityWatch:
         intervals = [_continued(interval, read_until, now) for interval in logged.intervals]
         checked_until = min(read_until.values(), default=now)
         counted = self._samples.unlogged_losses(logged.disturbances, checked_until)
+        disturbances = [*map(self._diagnosed.explain, logged.disturbances), *counted]
         return RingPast(
-            tuple(sorted((*logged.disturbances, *counted), key=attrgetter("at"))) if counted else logged.disturbances,
+            tuple(sorted(disturbances, key=attrgetter("at"))),
             observed,
             self._readings.readings,
             self._readings.services,

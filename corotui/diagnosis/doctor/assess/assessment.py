@@ -11,7 +11,7 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
    finding breaks nothing, a fault of one link nothing on another link, and a warning has cost no node its membership.
    Quorum survives most faults, so only a finding about its loss breaks what depends on it.
 5. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
-   a risk.
+   a risk. So is a flapping link that explains nothing now, while there is another problem.
 6. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
    must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident. It also stays
    if it has a specific fix, and its cause has none.
@@ -22,11 +22,11 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import Finding, FindingKey, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.subject import Part, Role, subjects_on
@@ -122,7 +122,24 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
             assessed.append(replace(finding, role=Role.EFFECT, cause=root.key))
     if has_new_error:  # a warning that has become an error can explain more
         return assess_findings(assessed, keeps_all=keeps_all)
-    return sorted(assessed, key=_position)
+    # An earlier assessment has already left out the effects of the findings that have a role.
+    without_effect = {item.key for index, item in enumerate(ranked) if item.role is None and index not in explained}
+    return sorted(_behind_present_problems(assessed, without_effect), key=_position)
+
+
+def _behind_present_problems(findings: Sequence[Finding], without_effect: Container[FindingKey]) -> Sequence[Finding]:
+    """A link that is up between its failures may have been repaired, so it must not outrank what is broken now."""
+    waiting = []
+    others = []
+    for finding in findings:
+        is_flapping = _part(finding) is Part.LINK_STABILITY and finding.severity is Severity.WARNING
+        if is_flapping and finding.role is Role.PROBLEM and finding.key in without_effect:
+            waiting.append(replace(finding, role=Role.RISK, is_dormant=True))
+        else:
+            others.append(finding)
+    if any(finding.role is Role.PROBLEM for finding in others):
+        return [*others, *waiting]
+    return findings
 
 
 def explains(cause: Finding, effect: Finding) -> bool:

@@ -13,9 +13,10 @@ from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.logged_errors import problem_evidence
 from corotui.diagnosis.doctor.checks.shared import remedies
 from corotui.diagnosis.doctor.checks.shared.local_suspects import translations
+from corotui.diagnosis.doctor.checks.shared.log_relevance import link_addresses, node_with_address, source_address
 from corotui.diagnosis.doctor.checks.shared.logged_problems import LoggedProblem, logged_problems
-from corotui.diagnosis.doctor.checks.shared.traffic import broken_links, is_isolated, link_numbers, link_severity
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of
+from corotui.diagnosis.doctor.checks.shared.traffic import broken_links, is_isolated, link_severity
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.loaded_files import HOSTS_PATH
 from corotui.stack.facts.model import IpAddress
@@ -44,24 +45,7 @@ def _discards(context: DiagnosisContext) -> Iterator[_Discard]:
         for problem in logged_problems(node) if node.processes else ():
             if problem.is_ongoing and problem.message and problem.message.discards:
                 address = source_address(problem.subject)
-                yield _Discard(problem, address, owner_of(context, address))
-
-
-def source_address(text: str) -> IpAddress | None:
-    """Parse the "ADDRESS:PORT" of knet's messages, which has no brackets around an IPv6 address."""
-    return parse_address(text.rpartition(":")[0].strip("[]")) or parse_address(text)
-
-
-def owner_of(context: DiagnosisContext, address: IpAddress | None) -> str:
-    """Return the node that has the address, or that has it in the nodelist, and otherwise ""."""
-    for node in context.nodes if address is not None else ():
-        if address in addresses_of(node) or address in _link_addresses(context, node.name):
-            return node.name
-    return ""
-
-
-def _link_addresses(context: DiagnosisContext, name: str) -> list[IpAddress]:
-    return [ip for link in link_numbers(context) if (ip := context.expected_address(name, link))]
+                yield _Discard(problem, address, node_with_address(context, address))
 
 
 def _evidence(discards: Sequence[_Discard]) -> tuple[Evidence, ...]:
@@ -181,7 +165,7 @@ def rejected(context: DiagnosisContext) -> Iterator[Finding]:
         sender = context.node(name)
         if sender is None:
             continue
-        if discards[0].address not in _link_addresses(context, name) or translations(context, sender):
+        if discards[0].address not in link_addresses(context, name) or translations(context, sender):
             yield _wrong_source(context, sender, discards)
         else:
             yield _old_address(context, sender, discards)

@@ -6,14 +6,22 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_clock
+from corotui.cluster.finding_codes import part_of
+from corotui.cluster.phrasing import format_clock, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.diagnosis.doctor.checks.shared.remedies import measure_loss
 from corotui.diagnosis.doctor.checks.shared.traffic import are_disconnected
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.monitor.stability.flapping import MANY_FAILURES
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, FlappingLink, Stability
+from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.monitor.stability.model import (
+    MANY_FAILURES,
+    Disturbance,
+    DisturbanceCause,
+    DisturbanceKind,
+    FlappingLink,
+    KnownCause,
+    Stability,
+)
 from corotui.monitor.stability.text import describe_disturbance, describe_links
 
 RECENTLY_LOST = "lost-lately"
@@ -26,15 +34,19 @@ _MAX_EVIDENCE = 4
 
 
 def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
-    """`lost-lately`: the cluster is healthy now, but a member recently failed and rejoined, or cost the token."""
+    """`lost-lately`: the cluster is healthy now, but a member recently failed and rejoined, or cost the token.
+
+    A fencing that came first is not a failure of the ring, and its incident has the reason.
+    """
     stability = context.ring.stability
     if stability is None or not context.ring.quorate or context.has_error:
         return
     for node in context.nodes:
-        absences = [item for item in stability.unplanned(DisturbanceKind.ABSENCE) if item.node == node.name]
+        absences = [item for item in stability.unexplained(DisturbanceKind.ABSENCE) if item.node == node.name]
         losses = [item for item in stability.losses if item.node == node.name and not _has_led_to(item, absences)]
-        if absences or losses:
-            yield _lost_node(node.name, absences, losses)
+        crashes = [item for item in stability.departures(KnownCause.CRASH) if item.node == node.name]
+        if absences or losses or crashes:
+            yield _lost_node(node.name, absences, losses, crashes)
     for series in stability.unplanned(DisturbanceKind.REFORMING)[-1:]:
         yield Finding(
             Severity.WARNING,
@@ -50,27 +62,35 @@ def departure_times(stability: Stability, node: str) -> list[float]:
     """Return when a node left. A daemon that crashes and is back within the timeout costs only the token."""
     own = [item for item in stability.disturbances if item.node == node]
     absences = [item for item in own if item.kind is DisturbanceKind.ABSENCE]
-    crashes = [item for item in own if item.cause is DisturbanceCause.NO_RESPONSE and item in stability.losses]
+    losses = [item for item in stability.unplanned(DisturbanceKind.TOKEN_LOST) if item.node == node]
+    crashes = [item for item in losses if item.cause is DisturbanceCause.NO_RESPONSE]
     return sorted(item.at for item in (*absences, *crashes) if item in absences or not _has_led_to(item, absences))
 
 
 def _has_led_to(loss: Disturbance, absences: Sequence[Disturbance]) -> bool:
-    return any(0 <= absence.at - loss.at <= (loss.seconds or 0.0) for absence in absences)
+    return any(map(loss.has_led_to, absences))
 
 
-def _lost_node(name: str, absences: Sequence[Disturbance], losses: Sequence[Disturbance]) -> Finding:
+def _lost_node(
+    name: str, absences: Sequence[Disturbance], losses: Sequence[Disturbance], crashes: Sequence[Disturbance]
+) -> Finding:
     sentences = []
+    why = "systemd has logged that the process was killed, or has exited with an error."
+    if absences or losses:
+        why = "A node drops out if its network, machine or corosync does not respond within the token timeout."
+    if crashes:
+        sentences.append(f"corosync crashed on {name} {_when(crashes)} and is running again.")
     if absences:
         sentences.append(f"{name} dropped out of the cluster {_when(absences)} and has rejoined.")
     if losses:
-        sentences.append(f"The token was lost {_when(losses)} while {name} was unreachable, but no node left.")
-    failures = sorted((*absences, *losses), key=lambda item: item.at)
+        sentences.append(f"The token was lost {_when(losses)} while {name} was unreachable, but it stayed a member.")
+    failures = sorted((*absences, *losses, *crashes), key=lambda item: item.at)
     return Finding(
         Severity.WARNING if len(failures) >= MANY_FAILURES else Severity.INFO,
         RECENTLY_LOST,
         " ".join(sentences),
         node=name,
-        why="This happens if a node's network, machine or corosync does not respond within the token timeout.",
+        why=why,
         evidence=_evidence(failures),
         remedies=(_investigation(failures[-1].at),),
         breaks=(Subject(Part.RESTARTS, name),),
@@ -120,27 +140,62 @@ def _has_flapping_interface(node: NodeEvidence) -> bool:
 def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
     place = describe_links(link)
     names = [node.name for node in context.nodes]
-    running = [node.name for node in context.nodes if not node.is_down]  # a stopped daemon has no links that could fail
+    # A stopped daemon has no links that could fail, and neither has a node that another fault has cut off.
+    cut_off = {node for finding in context.found if _is_other_error(finding) for node in affected_nodes(finding)}
+    running = [node.name for node in context.nodes if not node.is_down and node.name not in cut_off]
     pairs = [(one, other) for one in running for other in running if one < other and set(link.nodes) <= {one, other}]
     severity = Severity.INFO
     if link.is_ongoing:
         is_apart = any(are_disconnected(context, *pair) for pair in pairs)
         severity = Severity.ERROR if is_apart else Severity.WARNING
     ends = link.nodes or tuple(names)
-    down_now = [finding.node or "" for finding in context.found if finding.code in _INTERFACES and finding.node in ends]
+    down_now = [finding for finding in context.found if link.is_ongoing and _is_interface_of(finding, link, ends)]
+    first, last = (format_clock(link.failures[position].at) for position in (0, -1))
     state = "keeps failing" if link.is_ongoing else "has failed repeatedly"
     return Finding(
         severity,
         LINK_FLAPS,
-        f"The connection over {place} {state}: {_when(link.failures).removesuffix(',')}.",
+        f"The connection over {place} {state}: {link.count} times since {first}, most recently at {last}.",
         node=link.nodes[0] if len(link.nodes) == 1 else None,
         place=place,
         why="knet logs these failures without their cause. Any interruption of its pings counts, whether in the "
         "network or on a node.",
-        evidence=_evidence(link.failures),
-        remedies=(measure_loss(),),
+        evidence=(
+            *(Evidence(finding.what, finding.node, "ip link") for finding in down_now),
+            *_evidence(link.failures),
+        ),
+        remedies=(_repair(context, link),),
         about=subjects_on(ends, Part.LINK_STABILITY),
-        breaks=subjects_on(down_now, Part.INTERFACE) if link.is_ongoing else (),
+        breaks=subjects_on([finding.node or "" for finding in down_now], Part.INTERFACE),
         links=() if link.link is None else (link.link,),
         basis=REPORTED,
+    )
+
+
+def _is_other_error(finding: Finding) -> bool:
+    """True for an error that is not the present failure of a flapping link."""
+    is_of_link = finding.code in _INTERFACES or part_of(finding.code) in (Part.PATH, Part.DELIVERY, Part.AGREEMENT)
+    return finding.severity is Severity.ERROR and not is_of_link
+
+
+def _is_interface_of(finding: Finding, link: FlappingLink, ends: Sequence[str]) -> bool:
+    is_same_link = link.link is None or not finding.links or link.link in finding.links
+    return finding.code in _INTERFACES and finding.node in ends and is_same_link
+
+
+def _repair(context: DiagnosisContext, link: FlappingLink) -> Remedy:
+    """A fix for the present failure would last only until the next one."""
+    ports = []
+    for node in context.nodes:
+        place = None if link.link is None else interfaces_of_links(context, node).get(link.link)
+        if node.name in link.nodes:
+            ports.append(f"{place[0]} on {node.name}" if place else node.name)
+    suspects = "the switch and its uplinks"
+    if ports:
+        suspects = f"the cable, the switch port and the network card of {format_list(ports)}"
+    return Remedy(
+        f"repair {describe_links(link)}",
+        privileged=False,
+        manual=f"Check {suspects}, and stop any job that changes the network. "
+        "`corotui network --prove` tests each direction and packet size.",
     )

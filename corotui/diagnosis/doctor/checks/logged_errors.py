@@ -7,8 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.basis import SEEN
+from corotui.cluster.extent import Extent, belongs_to
 from corotui.cluster.finding import OUTPUT_UNUSABLE, UNEXPLAINED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_count, format_list
+from corotui.diagnosis.doctor.checks.shared.log_relevance import logged_extent, path_ends, recent_extent, symptom_extent
 from corotui.diagnosis.doctor.checks.shared.logged_problems import (
     COROSYNC,
     QDEVICE,
@@ -27,7 +29,6 @@ RECENT = "errors-logged-recently"
 _MAX_FINDINGS = 3
 _MAX_QUOTE = 160  # characters
 _MAX_AGE = 600.0  # seconds after which a single error is no longer shown
-_MAX_REASON_AGE = 120.0  # seconds for which a single error can explain a symptom
 _SYMPTOMS = {
     UNEXPLAINED: (COROSYNC, "kernel"),
     OUTPUT_UNUSABLE: (COROSYNC,),
@@ -186,6 +187,7 @@ def with_logged_reason(context: DiagnosisContext, finding: Finding) -> Finding:
         if (node.name in names or not names) and not node.is_frozen
         for problem in logged_problems(node)
         if problem.program.startswith(_SYMPTOMS[finding.code]) and _can_explain(problem, finding)
+        if belongs_to(logged_extent(context, problem), _extent_of(context, finding, node))
     ]
     if not problems:
         return finding
@@ -204,4 +206,11 @@ def _can_explain(problem: LoggedProblem, finding: Finding) -> bool:
         return False
     if _is_symptom(problem.message) or problem.key == "quorum-lost":
         return False
-    return problem.is_ongoing or (problem.is_error and problem.age <= _MAX_REASON_AGE)
+    return problem.is_ongoing or problem.is_error
+
+
+def _extent_of(context: DiagnosisContext, finding: Finding, node: NodeEvidence) -> Extent:
+    """The ring's log dates only the symptoms of corosync. A message about a peer that the node has lost counts."""
+    if COROSYNC not in _SYMPTOMS[finding.code]:
+        return recent_extent(context)
+    return replace(symptom_extent(context, affected_nodes(finding)), subjects=frozenset(path_ends(node)))

@@ -7,12 +7,13 @@ from dataclasses import replace
 from itertools import combinations, product
 
 from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
+from corotui.cluster.extent import belongs_to
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.checks.discarded_packets import owner_of, source_address
 from corotui.diagnosis.doctor.checks.shared.local_suspects import is_about_packets, local_suspects
+from corotui.diagnosis.doctor.checks.shared.log_relevance import logged_extent, symptom_extent
 from corotui.diagnosis.doctor.checks.shared.logged_problems import logged_problems
 from corotui.diagnosis.doctor.checks.shared.remedies import allow_udp, measure_loss
 from corotui.diagnosis.doctor.checks.shared.traffic import (
@@ -31,6 +32,7 @@ from corotui.diagnosis.doctor.checks.shared.traffic import (
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.monitor.health import flapping_now
 from corotui.monitor.links import LINK_DOWN, LINK_MISSING, Outage, link_outages
 from corotui.monitor.model import LinkEnds, LinkView
 from corotui.setup.network.causes import Cell, Region, explain
@@ -185,8 +187,7 @@ def _logged_reasons(context: DiagnosisContext, node: NodeEvidence, ends: Collect
     for problem in logged_problems(node):
         if problem.program == "kernel" or not problem.is_ongoing or not is_about_packets(problem):
             continue
-        source = source_address(problem.subject)
-        if source is None or owner_of(context, source) in ends:
+        if belongs_to(logged_extent(context, problem), symptom_extent(context, ends)):
             yield Evidence(f'{problem.program} logs "{problem.text}"', node.name, "journal")
 
 
@@ -303,7 +304,9 @@ def links_lost(context: DiagnosisContext) -> Iterator[Finding]:
     `settling`: pings are answered, but knet requires several consecutive replies before it marks the link as up.
     """
     down = links_down(context)
-    rising = [ends for ends in down if count_pings(context, [ends[1:]], link=ends[0]).answered]
+    flapping = flapping_now(context.ring)  # such a link will fail again, so the step is not to wait
+    answered = [ends for ends in down if count_pings(context, [ends[1:]], link=ends[0]).answered]
+    rising = [ends for ends in answered if ends[0] not in flapping]
     if rising:
         listed = format_list([f"link {number} {first}-{second}" for number, first, second in sorted(rising)], most=8)
         what = f"These links answer pings again and are coming up: {listed}."

@@ -6,7 +6,9 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from corotui.cluster.extent import belongs_to
 from corotui.cluster.finding import Evidence
+from corotui.diagnosis.doctor.checks.shared.log_relevance import logged_extent, path_ends, symptom_extent
 from corotui.diagnosis.doctor.checks.shared.logged_problems import LoggedProblem, logged_problems
 from corotui.diagnosis.doctor.checks.shared.traffic import other_nodes
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links, link_port
@@ -18,7 +20,6 @@ from corotui.stack.facts.model import NodeFacts
 
 _NAT_CHAIN = regex(r"type nat hook (\w+) [^\n]*\n(.*?)\n\t\}", re.DOTALL)
 _NAT_RULE = regex(r'(.*?)(?:\b(?:snat|dnat|masquerade|redirect)\b|xt target "?(?:[SD]NAT|MASQUERADE)).*')
-_KERNEL_MAX_AGE = 300.0  # seconds
 
 
 def local_suspects(context: DiagnosisContext, node: NodeEvidence, links: Collection[int]) -> list[Evidence]:
@@ -28,7 +29,7 @@ def local_suspects(context: DiagnosisContext, node: NodeEvidence, links: Collect
         *((f"it has the NAT rule `{rule}`", "nft list ruleset") for rule in translations(context, node, links)),
         *_interface_settings(context, node, links),
         *_routing(context, node, links),
-        *_whole_node(node),
+        *_whole_node(context, node),
     ]
     return [Evidence(text, node.name, source) for text, source in dict.fromkeys(suspects)]
 
@@ -115,12 +116,13 @@ def is_about_packets(problem: LoggedProblem) -> bool:
     return problem.message is not None and "ring" in problem.message.prevents and problem.key != "no-ring"
 
 
-def _whole_node(node: NodeEvidence) -> Iterator[tuple[str, str]]:
+def _whole_node(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[str, str]]:
     facts = node.facts
     for problem in logged_problems(node):
         # The kernel's limits apply to all traffic. A daemon's message may be about another peer.
-        is_current = problem.is_ongoing or problem.age < _KERNEL_MAX_AGE
-        if problem.program == "kernel" and is_current and is_about_packets(problem):
+        if problem.program != "kernel" or not is_about_packets(problem):
+            continue
+        if belongs_to(logged_extent(context, problem), symptom_extent(context, path_ends(node))):
             yield f'the kernel logs "{problem.text}"', "journal"
     if any("IPAddressDeny" in line for line in node.drop_ins):
         yield "corosync.service sets IPAddressDeny", "systemctl cat corosync"

@@ -1,0 +1,101 @@
+"""A repaired link, a fencing or an old log line is not a part of the present fault."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
+from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
+from tests.support.doctor_assertions import context_of
+from tests.support.recorded_evidence import RecordedNode, cut_off, findings, remove_from_ring
+from tests.support.stability import failed_link, with_past
+
+Nodes = dict[str, RecordedNode]
+FLAPS = Finding(Severity.WARNING, "link-flaps", "Link 1 keeps failing.", "node2", links=(1,), basis=SEEN)
+
+
+async def context_with(nodes: Nodes, *disturbances: Disturbance) -> DiagnosisContext:
+    """The times of the disturbances are relative to now."""
+    context = await context_of(nodes)
+    now = time.time()
+    dated = [replace(item, at=now + item.at) for item in disturbances]
+    return replace(context, ring=with_past(context.ring, now, *dated))
+
+
+def log(node: RecordedNode, *lines: tuple[int, str]) -> None:
+    now = int(time.time())
+    stamps = {age: time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(now - age)) for age, _ in lines}
+    node.doctor["journal"] = (0, "\n".join(f"{stamps[age]} {node.node} corosync[7]:   {text}" for age, text in lines))
+    node.doctor["loaded"] = (0, f"now {now}\nstarted corosync 7 {now - 3600}\n")
+
+
+def flaps(node: str) -> list[Disturbance]:
+    return [failed_link(node, 0, at, 5) for at in (-100, -60, -20)]
+
+
+@pytest.mark.parametrize(("code", "node"), [("resource-failed", "node1"), ("link-down", "node1")])
+def test_link_that_is_up_between_its_failures_ranks_below_a_present_problem(code: str, node: str) -> None:
+    present = Finding(Severity.WARNING, code, "It is broken.", node, links=(0,), basis=SEEN)
+    found = assess_findings(assess_findings([FLAPS, present]))
+    assert [(item.code, item.role) for item in found] == [(code, Role.PROBLEM), ("link-flaps", Role.RISK)]
+
+
+def test_link_that_is_failing_now_stays_a_problem_beside_another_one() -> None:
+    down = Finding(Severity.WARNING, "link-down", "Link 1 is down.", "node2", links=(1,), basis=SEEN)
+    other = Finding(Severity.WARNING, "resource-failed", "It has failed.", "node1", basis=SEEN)
+    found = assess_findings(assess_findings([FLAPS, down, other]))
+    assert {item.code: item.role for item in found} == {"link-flaps": Role.PROBLEM, "resource-failed": Role.PROBLEM}
+
+
+async def test_flapping_link_beside_a_stopped_node_is_only_a_warning(nodes: Nodes) -> None:
+    nodes["node3"].stopped()
+    remove_from_ring(nodes)
+    (found,) = links_flap(await context_with(nodes, *flaps("node2")))
+    assert (found.node, found.severity) == ("node2", Severity.WARNING)
+
+
+@pytest.mark.parametrize(("code", "severity"), [("conf-differs", Severity.WARNING), ("no-carrier", Severity.ERROR)])
+async def test_flapping_link_is_not_blamed_for_a_node_that_another_fault_cuts_off(nodes, code, severity) -> None:
+    cut_off(nodes)
+    cause = Finding(Severity.ERROR, code, "It is broken.", "node3", basis=SEEN)
+    (found,) = links_flap(replace(await context_with(nodes, *flaps("node2")), found=(cause,)))
+    assert found.severity is severity
+
+
+@pytest.mark.parametrize(("explanation", "count"), [(None, 1), (KnownCause.CRASH, 1), (KnownCause.FENCING, 0)])
+async def test_fenced_node_has_not_dropped_out(nodes: Nodes, explanation: KnownCause | None, count: int) -> None:
+    absences = [
+        Disturbance(DisturbanceKind.ABSENCE, at, 30, ("node3",), explained_by=explanation) for at in (-900, -500)
+    ]
+    assert len(list(recently_lost(await context_with(nodes, *absences)))) == count
+
+
+@pytest.mark.parametrize(("age", "is_quoted"), [(90, False), (35, True)])
+async def test_error_from_before_the_absence_is_not_its_reason(nodes: Nodes, age: int, is_quoted: bool) -> None:
+    log(nodes["node3"], (age, "[MAIN  ] error: the frobnicator has failed"))
+    context = await context_with(nodes, Disturbance(DisturbanceKind.ABSENCE, -30, None, ("node3",)))
+    unknown = Finding(Severity.ERROR, UNEXPLAINED, "node3 is not a member.", "node3", basis=SEEN)
+    assert bool(with_logged_reason(context, unknown).evidence) is is_quoted
+
+
+async def test_decryption_error_for_another_sender_is_no_suspect_for_a_silent_drop(nodes: Nodes) -> None:
+    cut_off(nodes)
+    nodes["node1"].hears(node2=True, node3=False)
+    nodes["node2"].hears(node1=True, node3=False)
+    nodes["node3"].hears(node1=False, node2=False)
+    messages = (
+        "[KNET  ] nsscrypto: PK11_DigestFinal (decrypt) failed (err -8190)",
+        "[KNET  ] rx: Unable to decrypt packet from 10.77.3.44:5405 (size 80)!",
+    )
+    log(nodes["node3"], *((age, text) for age in range(8, -1, -1) for text in messages))
+    (drop,) = [finding for finding in await findings(nodes) if finding.code == "silent-drop"]
+    assert "PK11" not in " ".join([drop.what, *(item.text for item in drop.evidence)])
