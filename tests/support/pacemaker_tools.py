@@ -52,6 +52,23 @@ def require_images() -> None:
         pytest.skip(" ".join(reasons))
 
 
+def private_apt(folder: Path, release: str) -> list[str]:
+    """Return an apt-get command for a Debian release. It keeps its state in an empty folder, apart from the host's."""
+    (folder / "lists").mkdir()
+    (folder / "status").touch()
+    (folder / "sources.list").write_bytes(spec_of_this_machine(release).files["/etc/apt/sources.list"])
+    settings = {
+        "State": "",
+        "State::status": "status",
+        "Cache": "",
+        "Etc::sourcelist": "sources.list",
+        "Etc::sourceparts": "lists",
+    }
+    apt = ["apt-get", "-qq", *(f"-oDir::{name}={folder / path}" for name, path in settings.items())]
+    subprocess.run([*apt, "update"], check=True)
+    return apt
+
+
 def _unpacked_packages(version: str) -> Path:
     """Return a tree with the tools and their libraries. A bootable image takes much longer."""
     root = CACHE / f"pacemaker-{RELEASES[version]}"
@@ -60,18 +77,7 @@ def _unpacked_packages(version: str) -> Path:
         if root.exists() and (version != "newest" or time.time() - root.stat().st_ctime < _KEPT_SECONDS):
             return root
         folder = Path(temporary)
-        (folder / "lists").mkdir()
-        (folder / "status").touch()
-        (folder / "sources.list").write_bytes(spec_of_this_machine(RELEASES[version]).files["/etc/apt/sources.list"])
-        settings = {
-            "State": "",
-            "State::status": "status",
-            "Cache": "",
-            "Etc::sourcelist": "sources.list",
-            "Etc::sourceparts": "lists",
-        }
-        apt = ["apt-get", "-qq", *(f"-oDir::{name}={folder / path}" for name, path in settings.items())]
-        subprocess.run([*apt, "update"], check=True)
+        apt = private_apt(folder, RELEASES[version])
         download = ("install", "--download-only", "--no-install-recommends", "pacemaker-cli-utils")
         subprocess.run([*apt, *download], check=True)
         for package in folder.glob("archives/*.deb"):
