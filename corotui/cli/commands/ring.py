@@ -149,6 +149,7 @@ async def watched_ring(
 _MAX_RUNS = 1_000  # number of most recent operations to list
 _MAX_ROWS = 72  # of the timeline; above that, calm lanes are folded
 _SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
+_LOGGED_LANES = "For the times without monitoring, the chart shows what corosync has logged."
 _READ_LOGS_HINT = "Use --read-logs to list the token losses, fencings, reboots and outages in the nodes' logs."
 
 
@@ -264,6 +265,9 @@ def _print_changes(
             out.lines([day, *(event_line(change, out) for change in daily_changes)])
     else:
         out.info(f"No events were recorded since {format_datetime(since)}.")
+    is_from_logs = any(clipped(past.ring_observed, gap.at, gap.fields.until or now) for gap in unmonitored)
+    if is_from_logs and not (args.csv or out.json):
+        out.info(_LOGGED_LANES)
     if unmonitored and not (args.read_logs or args.csv or out.json):
         out.info(_READ_LOGS_HINT)
 

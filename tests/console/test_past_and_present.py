@@ -1,0 +1,45 @@
+"""The past of the ring never takes the place of its present state in the header or at the top of the overview."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from corotui.console.render.header import render_header
+from corotui.console.render.layout import RenderContext
+from corotui.console.render.overview import render_problems
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.model import make_overview
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.workflow.state import Step
+from tests.support import console_states, overviews
+from tests.support.console_states import NOW
+from tests.support.stability import paused, with_past
+
+CONTEXT = RenderContext(120, NOW)
+
+
+def top_lines(ring: Ring) -> list:
+    return [row.line.pieces for row in render_problems(ring, make_overview(ring), CONTEXT, 2)]
+
+
+def test_earlier_token_loss_is_shown_below_the_present_state() -> None:
+    ring = overviews.database().ring
+    assert top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000)))[:-1] == top_lines(ring) != []
+
+
+def test_earlier_token_loss_is_not_shown_above_a_present_trouble() -> None:
+    nodes = (replace(overviews.NODES[0], standby=True), *overviews.NODES[1:])
+    ring = replace(overviews.with_services(overviews.DB, nodes=nodes).ring, findings=())
+    assert top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000))) == top_lines(ring)
+
+
+def test_cluster_that_a_node_has_left_is_not_shown_as_being_set_up() -> None:
+    state = console_states.ring(healthy=False)
+    alone = tuple(replace(view, members=(view.name,), quorate=False) for view in state.ring.nodes)
+    ring = with_past(
+        replace(state.ring, nodes=alone), NOW, Disturbance(DisturbanceKind.ABSENCE, NOW - 60, None, ("node2",))
+    )
+    state = replace(state, ring=ring, was_formed=False)
+    assert not state.is_formed
+    elsewhere, monitored = (render_header(replace(state, step=step), CONTEXT) for step in (Step.NODES, Step.RING))
+    assert elsewhere.pieces == monitored.pieces
