@@ -56,7 +56,7 @@ rm -f /var/log/pacemaker/pacemaker.log /var/lib/pacemaker/pengine/*
 _IGNORE_LOAD = "CIB_file=/var/lib/pacemaker/cib/cib.xml crm_attribute --name load-threshold --update 10000%"
 _JOURNAL = """
 journalctl -q --no-pager -o short-unix --cursor-file=/var/tmp/cts.cursor |
-    grep -avE '^\\S+ \\S+ (sshd|sshd-session|sudo|\\(systemd\\)|systemd-logind|systemd\\[[0-9]{2,}\\])[[:]' || true
+    grep -avE '^\\S+ \\S+ (sshd|sshd-session|sudo|\\(systemd\\)|systemd-logind|systemd\\[[0-9]{2,}\\])[:[]'
 """
 _CALM = 2.0  # seconds for which the controller must be idle
 _SETTLING = 240.0
@@ -149,7 +149,9 @@ class _Recorder:
         directory = self._practice.directory
         for path in Path(directory, ".corotui").glob("history.db*"):
             path.unlink()
-        return record(*view_words(view, directory, began), "--json")[1]
+        answer, conversation = record(*view_words(view, directory, began), "--json")
+        assert "error" not in answer.document, answer.stdout + answer.stderr
+        return conversation
 
     def _settle(self) -> str:
         """Start the stopped nodes, and wait until all resources run. Return the XML of `crm_mon`."""
