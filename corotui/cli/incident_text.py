@@ -22,6 +22,7 @@ from corotui.diagnosis.incidents.presentation import (
     link_sentences,
     period_text,
     silence_notes,
+    start_text,
 )
 from corotui.diagnosis.incidents.selection import Question, Selection
 from corotui.diagnosis.incidents.selection_text import lead_text, leading_link
@@ -49,7 +50,7 @@ def short_answer(
 
     explanation = []
     if incident is not None:
-        title = wrap_prose(_title(incident), _width())
+        title = wrap_prose(_title(incident, selection), _width())
         room = free - len(title) - len(listing(_WANTED_ROWS))
         explanation = [*title, *_short_summary(incident, min(max(room, _MIN_SUMMARY), _MAX_SUMMARY))]
     free -= len(explanation)
@@ -114,7 +115,7 @@ def full_answer(selection: Selection, question: Question, scope: str, args: argp
     incident = selection.incident
     paragraphs = [_lead(selection)]
     if incident is not None:
-        paragraphs += _explanation(incident, report, show_lines=args.lines)
+        paragraphs += _explanation(incident, selection, show_lines=args.lines)
     elif question.at is not None:
         paragraphs.append([f"No incident is within an hour of {format_datetime(question.at.start)}."])
     if report.incidents:
@@ -162,14 +163,16 @@ def _width() -> int:
     return min(max(shutil.get_terminal_size((120, 24)).columns, 60), 120)
 
 
-def _title(incident: Incident) -> str:
+def _title(incident: Incident, selection: Selection) -> str:
+    if selection.is_lasting(incident):
+        return f"{text.headline(incident)}, {start_text(incident)}"
     return f"{text.headline(incident)}, {period_text(incident)}"
 
 
-def _explanation(incident: Incident, report: IncidentReport, *, show_lines: bool) -> list[list[str]]:
+def _explanation(incident: Incident, selection: Selection, *, show_lines: bool) -> list[list[str]]:
     return [
-        [_title(incident), *_summary(text.summary(incident, verbose=True), show_lines=show_lines)],
-        list(_timeline(incident, report, show_lines=show_lines)),
+        [_title(incident, selection), *_summary(text.summary(incident, verbose=True), show_lines=show_lines)],
+        list(_timeline(incident, selection.report, show_lines=show_lines)),
     ]
 
 

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
+from statistics import median
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to
 from corotui.diagnosis.incidents.evidence import Damage
 from corotui.diagnosis.incidents.model import Incident
+
+_MISSED_ROUNDS = 2  # a loop is over once it has left out this many
+_LONGEST_ROUND = 600.0  # seconds; between the rounds of a slower loop, the cluster counts as working
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +55,14 @@ def incident_of(problem: PresentProblem, incidents: Sequence[Incident]) -> Incid
 
 def _is_shared(present: Sequence[Damage], past: Sequence[Damage]) -> bool:
     return any(now.kind is then.kind and belongs_to(now.extent, then.extent) for then in past for now in present)
+
+
+def is_recurring(incident: Incident, now: float) -> bool:
+    """True for a loop whose next round is not overdue. The cluster can look healthy between two rounds."""
+    if incident.loop is None:
+        return False
+    interval = median(later - earlier for earlier, later in pairwise(incident.loop.times))
+    return now - incident.loop.last <= _MISSED_ROUNDS * min(interval, _LONGEST_ROUND)
 
 
 def onsets(incident: Incident) -> tuple[float, ...]:

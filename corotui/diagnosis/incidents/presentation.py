@@ -29,8 +29,16 @@ def period_text(incident: Incident) -> str:
     """Return when an incident happened, in the local time zone, such as "2026-03-07 09:08:07 to 09:08:30 CET"."""
     start = format_datetime(incident.start)
     end = format_datetime(incident.end)
-    zone = time.strftime("%Z", time.localtime(incident.start))
-    return f"{start} to {format_clock(incident.end) if start[:10] == end[:10] else end} {zone}"
+    return f"{start} to {format_clock(incident.end) if start[:10] == end[:10] else end} {_zone(incident)}"
+
+
+def start_text(incident: Incident) -> str:
+    """Like `period_text`, for an incident that has not ended."""
+    return f"{format_datetime(incident.start)} {_zone(incident)}"
+
+
+def _zone(incident: Incident) -> str:
+    return time.strftime("%Z", time.localtime(incident.start))
 
 
 def link_sentences(report: IncidentReport) -> list[Sentence]:

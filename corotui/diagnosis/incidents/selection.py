@@ -18,7 +18,7 @@ from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents.evidence import DamageKind
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, IncidentReport, TriggerKind
-from corotui.diagnosis.incidents.present import Present, PresentProblem, incident_of, last_onset, onsets
+from corotui.diagnosis.incidents.present import Present, PresentProblem, incident_of, is_recurring, last_onset, onsets
 from corotui.diagnosis.incidents.severity import gravest, severity_of
 from corotui.stack.logs.past_times import PastPeriod
 from corotui.stack.logs.timestamps import DAY
@@ -146,6 +146,8 @@ def _lasting(incidents: Sequence[Incident], present: Present | None) -> tuple[In
         incident = incident_of(problem, incidents)
         if incident is not None:
             ranked.append((problem.urgency, last_onset(incident), incident))
+    if present is not None:
+        ranked += [(0, last_onset(item), item) for item in incidents if is_recurring(item, present.at)]
     if present is None or not present.is_complete:
         ranked += [(0, last_onset(incident), incident) for incident in _with_open_outage(incidents)]
     ranked.sort(key=lambda entry: entry[:2], reverse=True)

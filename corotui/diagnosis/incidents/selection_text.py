@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
-from statistics import median
-
 from corotui.cluster.phrasing import format_age, format_clock, format_date, format_datetime
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LinkFailures
-from corotui.diagnosis.incidents.present import last_onset
+from corotui.diagnosis.incidents.present import is_recurring, last_onset
 from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_at
 from corotui.diagnosis.incidents.severity import severity_of
 
-_MISSED_ROUNDS = 2  # a loop is over once it has left out this many
 _SEE_DOCTOR = "Run `corotui doctor` for the next step."
 
 
@@ -25,7 +21,7 @@ def lead_text(selection: Selection) -> str:
         sentences.append("No incident in the logs explains that.")
     elif selection.incident is not None:
         sentences.append(_standing_text(selection, selection.incident, present.at))
-    if present.problems:
+    if present.problems or selection.lasting:
         sentences.append(_SEE_DOCTOR)
     return " ".join(sentences)
 
@@ -37,7 +33,7 @@ def console_lead_text(selection: Selection, now: float) -> str:
     if selection.present is None or selection.incident is None:
         return ""
     standing = _standing_text(selection, selection.incident, now)
-    return f"{standing} {_SEE_DOCTOR}" if selection.present.problems else standing
+    return f"{standing} {_SEE_DOCTOR}" if selection.present.problems or selection.lasting else standing
 
 
 def saved_lead_text(selection: Selection) -> str:
@@ -50,10 +46,10 @@ def saved_lead_text(selection: Selection) -> str:
 
 
 def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
+    if is_recurring(incident, now):
+        return f"This fault keeps recurring, last {format_age(now - last_onset(incident))} ago."
     if selection.is_lasting(incident):
         return "This incident has not ended."
-    if _is_recurring(incident, now):
-        return f"This fault keeps recurring, last {format_age(now - last_onset(incident))} ago."
     end = ended_at(incident)
     if end is not None:
         time = format_clock(end) if format_date(end) == format_date(now) else format_datetime(end)
@@ -65,13 +61,6 @@ def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
     if present is not None and present.is_complete and not present.problems and not has_open_outage:
         return f"This incident began {age} ago, and is over."
     return f"This incident began {age} ago."
-
-
-def _is_recurring(incident: Incident, now: float) -> bool:
-    if incident.loop is None:
-        return False
-    interval = median(later - earlier for earlier, later in pairwise(incident.loop.times))
-    return now - incident.loop.last <= _MISSED_ROUNDS * interval
 
 
 def leading_link(selection: Selection) -> LinkFailures | None:

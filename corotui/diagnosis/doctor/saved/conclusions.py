@@ -10,10 +10,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.basis import inferred
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.basis import REPORTED, inferred
+from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Severity
 from corotui.cluster.subject import Part, Role, Subject
-from corotui.diagnosis.doctor.saved.error_findings import STILL_APPLIES, entry_remedies
+from corotui.diagnosis.doctor.saved.error_findings import LOGGED_ERROR, STILL_APPLIES, entry_remedies
 from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSelection
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_entry
@@ -84,12 +84,14 @@ def combine(
     state = [finding for finding in parts.findings if finding not in parts.conf or finding.severity is Severity.ERROR]
     shown = [*state, *incidents.others, *(failure.finding for failure in failures)]
     has_symptom = any(finding.severity is not Severity.INFO for finding in shown)
-    selection = ErrorSelection(errors, parts, failures, has_symptom=has_symptom)
+    selection = ErrorSelection(errors, parts, failures, incidents.recoveries, has_symptom=has_symptom)
     symptoms = [] if has_symptom else [error for error in errors if _is_notable(error, incidents)]
     logged = selection.reasons(symptoms)
     is_convincing = any(error.is_convincing for error in errors)
     if symptoms and not is_convincing:
         logged += selection.quoted(symptoms)
+    if incidents.is_long:
+        logged = _with_old_errors_folded(logged)
     exit_codes = [] if is_convincing else _exit_codes(summary)
     present = [_explaining_crashes(finding, failures) for finding in (*exit_codes, *parts.findings)]
     past = [_as_own_subject(failure, is_first=failure is failures[0]) for failure in failures]
@@ -98,6 +100,17 @@ def combine(
     is_explained = bool(failures) and failures[0].is_explained
     is_stated = parts.has_exit_reason or has_conf_error or is_explained or selection.has_cause or len(exit_codes) == 1
     return Conclusions(findings, is_stated)
+
+
+def _with_old_errors_folded(logged: Sequence[Finding]) -> list[Finding]:
+    """In a long log, the errors that have ended or explain none of the listed incidents share one finding."""
+    old = [item for item in logged if item.code == PROBLEMS_ENDED or (item.is_dormant and not item.breaks)]
+    if len(old) < 2:
+        return list(logged)
+    what = f"The logs have {len(old)} more errors, which have ended or explain none of these incidents."
+    evidence = tuple(Evidence(finding.what, source="logs") for finding in old)
+    note = Finding(Severity.INFO, LOGGED_ERROR, what, evidence=evidence, basis=REPORTED)
+    return [*(finding for finding in logged if finding not in old), note]
 
 
 def _as_own_subject(failure: LoggedFailure, *, is_first: bool) -> Finding:

@@ -16,11 +16,16 @@ LOGGED_ERROR: Final = "logged-error"
 """Finding code for an error that is quoted without an explanation."""
 STILL_APPLIES: Final = "Run `corotui doctor HOST` to see whether this still applies."
 """The test of a finding that rests on a line in a saved log."""
+ADVISING_CLEANUP: Final = ("operation-failed", "failure-recorded", "fail-count-raised", "failure-threshold")
+"""The keys of Pacemaker's messages whose step is a cleanup of their resource."""
 _MAX_FURTHER = 4
 
 
-def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Finding:
-    """Return the finding for an error. `further` are the next best errors of the same failure."""
+def error_finding(error: LoggedError, further: Sequence[LoggedError] = (), recovery: str = "") -> Finding:
+    """Return the finding for an error. `further` are the next best errors of the same failure.
+
+    `recovery` is a sentence about the later start or the deletion of its resource, which then needs no cleanup.
+    """
     entry = error.message.entry
     failure = error.failure
     resource = error.resource
@@ -30,8 +35,8 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
         return Finding(Severity.INFO, PROBLEMS_ENDED, error.sentence, why=" ".join(sentences).strip(), basis=REPORTED)
     if entry is not None:
         sentences.insert(0, entry.means)
-        remedies = entry_remedies(entry)
-    elif resource:
+        remedies = () if recovery and entry.key in ADVISING_CLEANUP else entry_remedies(entry)
+    elif resource and not recovery:
         remedies = (retry_remedy(resource),)
     else:
         manual = "Correct what the message reports."
@@ -40,6 +45,7 @@ def error_finding(error: LoggedError, further: Sequence[LoggedError] = ()) -> Fi
         remedies = (Remedy("remove the cause", manual=manual, is_general=True),) if error.gives_reason else ()
     if failure is not None and error.gives_reason and failure.resource:
         sentences.append(f"The {failure.action or 'operation'} of {failure.resource} then failed.")
+    sentences.append(recovery)
     evidence = [Evidence(other.quote, other.host or None, other.speaker) for other in further[:_MAX_FURTHER]]
     return Finding(
         Severity.WARNING,

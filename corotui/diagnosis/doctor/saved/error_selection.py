@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Severity
@@ -25,7 +25,13 @@ class ErrorSelection:
     """The errors of an input, the best first. One that cannot be a cause becomes a dormant finding."""
 
     def __init__(
-        self, errors: Sequence[LoggedError], parts: PartResults, failures: Sequence[LoggedFailure], *, has_symptom: bool
+        self,
+        errors: Sequence[LoggedError],
+        parts: PartResults,
+        failures: Sequence[LoggedFailure],
+        recoveries: Mapping[str, str],
+        *,
+        has_symptom: bool,
     ) -> None:
         """`has_symptom` is True if a status, a file or an incident shows a fault."""
         self.has_cause = False
@@ -35,6 +41,8 @@ class ErrorSelection:
         # The cause of a lesser incident must not displace a graver one that is explained.
         self._failures = failures[:1] if failures and failures[0].is_explained else failures
         self._has_symptom = has_symptom
+        # A status can show a failure that the logs end before.
+        self._recoveries = {name: text for name, text in recoveries.items() if name not in parts.failed}
 
     def reasons(self, symptoms: Sequence[LoggedError]) -> list[Finding]:
         """Return the findings for the errors that give a reason, and for the `symptoms` from which the best follows."""
@@ -77,7 +85,7 @@ class ErrorSelection:
         return error.line.is_picked and error.is_near(best) and explains(cause, effect) and not explains(effect, cause)
 
     def _as_lasting(self, error: LoggedError, further: Sequence[LoggedError] = ()) -> Finding:
-        finding = error_finding(replace(error, has_ended=False), further)
+        finding = error_finding(replace(error, has_ended=False), further, self._recoveries.get(error.resource, ""))
         return about_error(finding, error, self._parts.failed, self._parts.stopped)
 
     def _finding(self, error: LoggedError, best: LoggedError, further: Sequence[LoggedError] = ()) -> Finding:
@@ -91,7 +99,8 @@ class ErrorSelection:
             return finding
         subjects = tuple(failure.subject for failure in caused)
         is_relevant = bool(caused) or self._may_be_cause(error)
-        is_current = is_relevant and not error.has_ended and (error.is_near(best) or error.resource != best.resource)
+        is_over = error.has_ended or (error.resource in self._recoveries and bool(self._failures) and not caused)
+        is_current = is_relevant and not is_over and (error.is_near(best) or error.resource != best.resource)
         if caused or (is_relevant and error.is_convincing):
             self.has_cause = True
             finding = replace(finding, role=Role.PROBLEM)

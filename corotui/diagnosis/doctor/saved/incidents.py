@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Role, Subject, subjects_on
-from corotui.diagnosis.doctor.assess.incidents import incident_finding, missing_logs, unread_logs
+from corotui.diagnosis.doctor.assess.incidents import INCIDENT, incident_finding, missing_logs, unread_logs
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
+from corotui.diagnosis.doctor.saved.recoveries import recovered_resources
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure
 from corotui.diagnosis.doctor.saved.subjects import node_subject, unit_subject
 from corotui.diagnosis.incidents.advice_text import prevention_text
@@ -19,9 +21,11 @@ from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS, failed_daemon
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
 from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import Incident, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.listing import by_severity, counts_text, list_incidents
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport, TriggerKind
 from corotui.diagnosis.incidents.presentation import link_sentences
 from corotui.diagnosis.incidents.selection import Question, select
+from corotui.diagnosis.incidents.severity import unfenced_targets
 from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.error_ranking import yearless_time
 from corotui.stack.logs.files import LogFiles
@@ -39,7 +43,7 @@ _PARTS = {
 """The part on which each trigger acts. A logged error explains the incident if it breaks that part."""
 _LEAD = 120.0  # seconds by which an error may precede the failure of a resource or a daemon
 _CLOCK_SLACK = 2.0  # seconds
-_MAX_INCIDENTS = 20
+_MAX_INCIDENTS = 3
 _MAX_LINKS = 2
 _MAX_NAMED_FILES = 3
 
@@ -56,20 +60,46 @@ def incident_results(
     why = command("corotui", "why", "--from", *(paths if len(paths) <= _MAX_NAMED_FILES else ["FILE..."]))
     failures = [incident for incident in report.incidents if incident_finding(incident).severity is not Severity.INFO]
     links = [_link_finding(sentence.text) for sentence in link_sentences(report)[:_MAX_LINKS]]
+    recoveries = recovered_resources(index)
     if not failures:
         # In an excerpt, an orderly stop is what the operator is asking about.
         orderly = [incident_finding(incident, why) for incident in report.incidents[-1:] if errors.is_excerpt]
         links = [replace(link, role=Role.PROBLEM) for link in links]
-        return IncidentResults((), [*links, *orderly], has_any=bool(report.incidents)), missing
-    worst = select(replace(report, incidents=tuple(failures)), Question(is_about_files=True)).incident
-    newest_first = failures[::-1]
-    listed = sorted(newest_first, key=lambda incident: incident is not worst)[:_MAX_INCIDENTS]
+        return IncidentResults((), [*links, *orderly], bool(report.incidents), recoveries=recoveries), missing
+    listed = _listed(replace(report, incidents=tuple(failures)))
     main, *others = with_errors_in_files(errors, index, listed, report.changes)
     finding = _with_advice(incident_finding(main, why), main)
     if _is_explained(main) and main is failures[-1]:
         finding = replace(finding, breaks=_lasting_effects(main, is_excerpt=errors.is_excerpt))
     logged = [_as_failure(finding, main), *(_as_failure(incident_finding(other, why), other) for other in others)]
-    return IncidentResults(logged, links, has_any=True), missing
+    is_long = len(listed) < len(failures)
+    notes = [_count_finding(report, listed, why)] if is_long else []
+    return IncidentResults(logged, [*links, *notes], has_any=True, is_long=is_long, recoveries=recoveries), missing
+
+
+def _listed(failures: IncidentReport) -> list[Incident]:
+    """Return the incidents that get a finding. The first is the one that `why` explains."""
+    selection = select(failures, Question(is_about_files=True))
+    main = selection.incident
+    assert main is not None
+    rows = failures.incidents
+    if len(rows) > _MAX_INCIDENTS + 1:
+        distinct = {_signature(incident): incident for incident in (*rows, *selection.lasting, main)}
+        selection = replace(selection, report=replace(failures, incidents=tuple(distinct.values())))
+        rows = tuple(list_incidents(selection, _MAX_INCIDENTS).rows)
+    return [main, *(incident for incident in by_severity(rows) if incident is not main)]
+
+
+def _signature(incident: Incident) -> Hashable:
+    """Return a value that is equal for the repetitions of a failure."""
+    return incident.kind, incident.trigger.kind, incident.trigger.subject, *unfenced_targets(incident)
+
+
+def _count_finding(report: IncidentReport, listed: Sequence[Incident], why: str) -> Finding:
+    numbers = {incident.number for incident in listed}
+    rest = [incident for incident in report.incidents if incident.number not in numbers]
+    what = f"The logs show {format_count(len(rest), 'more incident')}: {counts_text(rest)}."
+    return Finding(Severity.INFO, INCIDENT, what, why=f"Run `{why} --planned` for the list.", basis=REPORTED)
 
 
 def _is_explained(incident: Incident) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Final
 
@@ -78,8 +78,12 @@ class IncidentResults:
     """What the search for incidents has found."""
 
     failures: Sequence[LoggedFailure] = ()
-    """The most severe first."""
+    """The one that `why` explains, and then the most severe others."""
     others: Sequence[Finding] = ()
-    """Failed links, and orderly stops."""
+    """Failed links, orderly stops, and the count of the incidents without a finding of their own."""
     has_any: bool = False
     """True if there is any incident, even a planned one. It accounts for the messages about lost nodes and links."""
+    is_long: bool = False
+    """True if some failures are only counted."""
+    recoveries: Mapping[str, str] = field(default_factory=dict)
+    """A sentence about each resource that was started or deleted after its last failure."""
