@@ -26,7 +26,7 @@ def data_at_stake(
             continue
         if not set(resource.serving).isdisjoint(present):
             continue  # the primary has survived
-        seen = _sightings(resource.name, history)
+        seen = sightings(resource.name, history)
         lost_primaries = [node for node in resource.promoted if node not in present]
         if len(lost_primaries) == 1:
             seen = replace(seen, primary=lost_primaries[0])
@@ -34,7 +34,8 @@ def data_at_stake(
         yield replace(impact, service=state.service_of(resource).name)
 
 
-def _sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
+def sightings(resource: str, history: Sequence[RingEvent]) -> Sightings:
+    """Return what the history shows about a resource's primary and standbys."""
     primary = ""
     faults = {}
     for event in history:

@@ -39,7 +39,7 @@ class DataDamage(StrEnum):
     UNCOMPARED = "data-uncompared"
     """The instance may have diverged, but the data of the promoted instance could not be read."""
     OUTDATED = "data-outdated"
-    """The instance is held for a repair, and the node that has taken over from it does not run."""
+    """The instance was a primary or is held for a repair, and the node that has taken over does not run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,8 +77,13 @@ def promoted_nodes(state: Pacemaker | None) -> Promoted:
     return {resource.name: resource.promoted for resource in state.resources} if state else {}
 
 
-def data_problems(stored: Sequence[StoredData], promoted: Promoted) -> Iterator[DataProblem]:
-    """Yield a problem for each stopped instance that needs a repair."""
+def data_problems(
+    stored: Sequence[StoredData], promoted: Promoted, last_seen: Mapping[str, str] | None = None
+) -> Iterator[DataProblem]:
+    """Yield a problem for each stopped instance that needs a repair.
+
+    `last_seen` has the node of each resource's last promotion in the history.
+    """
     for data in stored:
         if data.state in _MAY_RUN:
             continue
@@ -86,12 +91,15 @@ def data_problems(stored: Sequence[StoredData], promoted: Promoted) -> Iterator[
         others = [other for other in stored if other.database.resource == resource and other is not data]
         # Pacemaker lists a lost primary as promoted until it is fenced, even if that node has booted since.
         stopped = [data.node, *(other.node for other in others if other.state not in _MAY_RUN)]
-        problem = _problem_of(data, others, [node for node in promoted.get(resource, ()) if node not in stopped])
+        elsewhere = [node for node in promoted.get(resource, ()) if node not in stopped]
+        problem = _problem_of(data, others, elsewhere, (last_seen or {}).get(resource, ""))
         if problem is not None:
             yield problem
 
 
-def _problem_of(data: StoredData, others: Sequence[StoredData], promoted: Sequence[str]) -> DataProblem | None:
+def _problem_of(
+    data: StoredData, others: Sequence[StoredData], promoted: Sequence[str], last_seen: str
+) -> DataProblem | None:
     subject = f"{data.database.resource} on {data.node}"
     running = running_primary(others, data.database.resource)
     # A primary that someone has started by hand may have any data, so it is never the source of a copy.
@@ -113,22 +121,39 @@ def _problem_of(data: StoredData, others: Sequence[StoredData], promoted: Sequen
     if promoted and may_have_diverged:
         reason = f"{subject} could not be compared with the primary on {format_list(promoted, most=2)}"
         return DataProblem(data, DataDamage.UNCOMPARED, reason, promoted[0])
-    outdated = _outdated(data, others) if is_held and running is None else None
+    # A lock file already keeps a former primary from starting.
+    could_be_promoted = is_held or (data.is_primary and not data.is_locked)
+    outdated = _outdated(data, others, last_seen) if could_be_promoted and running is None else None
     return outdated or _alone(data, others)
 
 
-def _outdated(data: StoredData, others: Sequence[StoredData]) -> DataProblem | None:
-    """Another node may have been the primary during the hold. Its files show that, or else the agent's record."""
+def _outdated(data: StoredData, others: Sequence[StoredData], last_seen: str) -> DataProblem | None:
+    """Another node may have been the primary since. The files of any node show that, or else a record."""
     subject = f"{data.database.resource} on {data.node}"
-    for other in sorted(others, key=lambda other: other.lineage.timeline, reverse=True):
+    for other in sorted(others, key=lambda other: (other.lineage.timeline, other.is_primary), reverse=True):
         if compare_copies(other, data).standing is Standing.AHEAD:
-            reason = f"{subject} has older data than {other.node}, which was the primary later"
+            past = "was the primary later" if other.is_primary else "has followed a later primary"
+            reason = f"{subject} has older data than {other.node}, which {past}"
             return DataProblem(data, DataDamage.OUTDATED, reason, newer=other.node)
     # A standby can take over, as in any failover. The end of its hold states what that may lose.
-    if data.is_primary and (node := unread_primary(data, others)):
+    if data.is_primary and (node := _recorded_successor(data, others, last_seen)):
         reason = f"{subject} may have older data than {node}, which is recorded as the primary and cannot be read"
         return DataProblem(data, DataDamage.OUTDATED, reason, newer=node)
     return None
+
+
+def _recorded_successor(data: StoredData, others: Sequence[StoredData], last_seen: str) -> str:
+    """Return an unread node that the agent or the history has as the primary after this one, or ""."""
+    if data.node in data.database.held_nodes:
+        return unread_primary(data, others)
+    # A record can be old, so it must not block the node for ever. After a recovery, the plan of the start has the risk.
+    if data.state is not DataState.CRASHED:
+        return ""
+    read = [data.node, *(other.node for other in others if other.lineage.timeline)]
+    if last_seen and last_seen not in read:
+        return last_seen
+    # If both nodes are recorded, the other one may as well be a lost predecessor.
+    return "" if data.node in data.database.last_primaries else unread_primary(data, others)
 
 
 def unread_primary(data: StoredData, stored: Sequence[StoredData]) -> str:

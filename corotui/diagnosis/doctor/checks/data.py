@@ -8,11 +8,13 @@ from dataclasses import replace
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, subjects_on
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
+from corotui.monitor.data_at_stake import sightings
 from corotui.monitor.pacemaker_checks.codes import SUSPENDED, WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.findings import hold_finding
@@ -55,7 +57,7 @@ _CONSEQUENCES = {
     DataDamage.MISSING: "Usually, a repair has not finished, a file system is not mounted, or the path is wrong.",
     DataDamage.LOCKED: "The agent does not start the instance while that file exists.",
     DataDamage.AHEAD: "Do not replace this data. Writes to the running primary make the two copies differ further.",
-    DataDamage.OUTDATED: "It must stay held. Its promotion would lose the writes that only the other node has.",
+    DataDamage.OUTDATED: "It must not be promoted. That would lose the writes that only the other node has.",
     DataDamage.UNCOMPARED: "It may have diverged, so it must not rejoin yet.",
 }
 _IF_UNREADABLE = (
@@ -96,7 +98,9 @@ def _open_problems(context: DiagnosisContext, view: PacemakerView | None) -> lis
 
 def problems_in(context: DiagnosisContext) -> list[DataProblem]:
     """Return a problem for each stopped instance that needs a repair."""
-    return list(data_problems(context.stored, _promoted(context)))
+    resources = {data.database.resource for data in context.stored}
+    last_seen = {name: sightings(name, context.history).recorded_primary for name in resources}
+    return list(data_problems(context.stored, _promoted(context), last_seen))
 
 
 def _promoted(context: DiagnosisContext) -> Promoted:
@@ -218,8 +222,8 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     needs_hold = is_exposed and problem.damage not in (DataDamage.LOCKED, DataDamage.UNCOMPARED)
     if view and resources and needs_hold and not _stuck_resource(view, data):
         remedies = (hold_fix(context, view, resources[0], data.node),)  # or Pacemaker could start it during the repair
-    if view and resources and problem.damage is DataDamage.OUTDATED:
-        remedies = _return_of_newer(context, view, resources[0], problem)
+    if problem.damage is DataDamage.OUTDATED:
+        remedies = _steps_for_outdated(context, view, problem)
     timeline = f"the instance is on timeline {data.lineage.timeline}"
     return Finding(
         Severity.ERROR,
@@ -233,40 +237,52 @@ def _repair_finding(context: DiagnosisContext, view: PacemakerView | None, probl
     )
 
 
-def _return_of_newer(
-    context: DiagnosisContext, view: PacemakerView, resource: Resource, problem: DataProblem
+def _steps_for_outdated(
+    context: DiagnosisContext, view: PacemakerView | None, problem: DataProblem
 ) -> tuple[Remedy, ...]:
-    """Return the steps that bring the last primary back. Once its files can be read, it has findings of its own."""
+    """Return the steps that keep an outdated instance from being promoted, and that bring the last primary back."""
     data = problem.data
-    newer = problem.newer
-    if any(other.node == newer and other.lineage.timeline for other in context.stored):
+    node = _node_of(context, data)
+    resource = next(iter(view.members(data.database.resource)), None) if view else None
+    is_held = data.node in data.database.held_nodes
+    # A copy that can be read has findings of its own.
+    is_newer_read = any(other.node == problem.newer and other.lineage.timeline for other in context.stored)
+    if view is None or resource is None:  # a hold can be neither set nor ended before Pacemaker runs on some node
+        return () if is_newer_read or is_held else (_return_of(problem.newer), _last_resort(problem, node.name, ()))
+    if not is_held and (is_newer_read or node.facts.pacemaker_running):
+        return (hold_fix(context, view, resource, data.node),)  # the node can then run, and give its vote
+    if is_newer_read:
         return ()
-    starts_at_boot = any(node.facts.pacemaker_enabled == "enabled" for node in context.nodes)
-    manual = "Power it on. If it is on, corotui needs SSH and root there to read its data."
-    first = Remedy(f"bring {newer} back", privileged=False, manual=manual)
-    if starts_at_boot and newer in lost_primaries(view, data.database):
-        first = hold_fix(context, view, resource, newer)
-    commands = [recovery_command(data)] if data.state is DataState.CRASHED else []
+    first = _return_of(problem.newer)
+    starts_at_boot = any(other.facts.pacemaker_enabled == "enabled" for other in context.nodes)
+    if starts_at_boot and problem.newer in lost_primaries(view, data.database):
+        first = hold_fix(context, view, resource, problem.newer)
+    releases: list[str] = []
     for hold in _holds(view):
         if hold.node == data.node and resource in view.members(hold.resource):
-            commands += _release(view, hold).commands
-    node = _node_of(context, data).name
-    last_resort = Remedy(
-        f"continue with the data of {node}",
-        node,
-        risk=Risk.RING,
-        manual=f"Do this only if the data of {newer} is lost for good, or is older. Writes that only it has are lost.",
-        manual_commands=tuple(commands),
+            releases += _release(view, hold).commands
+    return (first, _last_resort(problem, node.name, releases))
+
+
+def _return_of(node: str) -> Remedy:
+    manual = "Power it on. If it is on, corotui needs SSH and root there to read its data."
+    return Remedy(f"bring {node} back", privileged=False, manual=manual)
+
+
+def _last_resort(problem: DataProblem, node: str, releases: Sequence[str]) -> Remedy:
+    recovery = [recovery_command(problem.data)] if problem.data.state is DataState.CRASHED else []
+    manual = (
+        f"Do this only if the data of {problem.newer} is lost for good, or is older. Writes that only it has are lost."
     )
-    return (first, last_resort)
+    commands = (*recovery, *releases)
+    return Remedy(f"continue with the data of {node}", node, risk=Risk.RING, manual=manual, manual_commands=commands)
 
 
 def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tuple[Remedy, ...]:
     data = problem.data
     name = data.database.resource
     if problem.damage is DataDamage.CRASHED:
-        manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
-        return (Remedy(f"recover {name} on {node}", node, manual=manual, manual_commands=(recovery_command(data),)),)
+        return (_recovery(context, data, node),)
     if problem.damage is DataDamage.LOCKED:
         return () if problem.newer else (_unlocking(context, problem, node),)
     if problem.damage is DataDamage.UNCOMPARED:
@@ -291,6 +307,29 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
         rebuilds=name,
     )
     return (own, copy)
+
+
+def _recovery(context: DiagnosisContext, data: StoredData, node: str) -> Remedy:
+    """A crashed primary has no trace of what happened after its crash, so any unread node may have taken over."""
+    title = f"recover {data.database.resource} on {node}"
+    manual = "This replays the instance's own WAL and shuts it down. No client can connect meanwhile."
+    if data.is_primary and (unread := format_list(_unread_nodes(context, data.database), most=3)):
+        title += f", but {unread} may have newer data"
+        manual += (
+            f" corotui cannot read the data of {unread}. If a takeover has followed the crash, a promotion of {node} "
+            f"loses the writes since then. Bring {unread} back first, if you can."
+        )
+    return Remedy(title, node, manual=manual, manual_commands=(recovery_command(data),))
+
+
+def _unread_nodes(context: DiagnosisContext, database: Database) -> list[str]:
+    """Return the nodes that may have a copy of the database, and whose files were not read."""
+    without_copy = set(database.unprobed_nodes) - set(database.held_nodes)
+    unread = []
+    for node in context.nodes:
+        if node.name not in without_copy and not any(data.database == database for data in node.stored):
+            unread.append(node.name)
+    return unread
 
 
 def _unlocking(context: DiagnosisContext, problem: DataProblem, node: str) -> Remedy:
