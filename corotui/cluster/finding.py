@@ -313,6 +313,8 @@ class Finding:
     """True if the check knows that this has no effect now."""
     at: float | None = field(default=None, compare=False, metadata=NOT_STORED)
     """When it last happened, if it is about an event."""
+    disturbs: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """Only for a loop: the nodes, resources and services whose symptoms come and go with each attempt."""
     role: Role | None = field(default=None, compare=False, metadata=NOT_STORED)
     """None outside the doctor's assessment."""
     cause: FindingKey | None = field(default=None, compare=False, metadata=NOT_STORED)

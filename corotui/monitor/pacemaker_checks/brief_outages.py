@@ -14,6 +14,7 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker_checks.codes import FAILED, NOT_PROMOTED, RESOURCE_STOPPED
+from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.nodes import failures_of
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, failure_remedy, obstacle_evidence
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind, failure_obstacle
@@ -58,10 +59,12 @@ def brief_findings(view: PacemakerView, outage: ServiceOutage) -> Iterator[Findi
 
 
 def _state_code(view: PacemakerView, resource: Resource) -> str:
-    """Return the code for a resource that is down; empty if that is intended, or while an action is running."""
+    """Return the code for a resource that is down; empty if that is intended, or during a first recovery."""
     if view.is_lost_connection(resource):
         return ""  # the finding about its node reports it
     is_missing = resource.is_missing and not view.state.stops_all
+    if loop_of(view, resource) and not resource.lacks_promotion:
+        return FAILED
     if resource.failed or resource.blocked or (is_missing and failures_of(view.state, resource.name)):
         return FAILED
     if resource.lacks_promotion:

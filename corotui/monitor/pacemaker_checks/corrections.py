@@ -15,6 +15,7 @@ from corotui.monitor.pacemaker_checks.failures import (
     blocking_unit,
     failure_quotes,
     failure_reason,
+    first_error,
     lacks_agent,
     named_paths,
     quotation,
@@ -29,6 +30,7 @@ from corotui.stack.pacemaker.scheduler_output import LooseColocation
 from corotui.stack.pacemaker.values import PROBE
 
 _MAX_QUOTE = 120  # characters
+_CONTEXT = 10  # seconds
 _ABOUT_SETTINGS = (ExitCode.INVALID_PARAMETER, ExitCode.NOT_INSTALLED, ExitCode.NOT_CONFIGURED)
 _LOOKS = {
     errno.ENOSPC: "`df -h; df -i` on {node} shows which file system is full.",
@@ -50,7 +52,7 @@ class Correction:
 def correction(view: PacemakerView, resource: Resource) -> Correction:
     """Return what to correct. Without the logs, there are steps only if the exit reason leads to a parameter."""
     # Probes come last. They also run on the nodes from which the resource is banned, which often lack its software.
-    failures = sorted(view.failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
+    failures = sorted(view.present_failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
     if not failures:
         return Correction()
     alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
@@ -88,6 +90,8 @@ def _logged_errors(view: PacemakerView, resource: Resource, failure: AgentAction
 
 def _deciding_messages(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[str]:
     """Return the exit reason, for which the action has failed, and then the best line of the log."""
+    if first := first_error(view, resource, failure.node):
+        return [first.text]
     stated = stated_reason(failure)
     logged = _logged_errors(view, resource, failure)[:1]
     if not stated or any(stated in text for text in logged):
@@ -163,6 +167,9 @@ def _log_command(view: PacemakerView, resource: Resource, failure: AgentAction, 
     if quotes and quotes[0].source.startswith("/"):
         return command("tail", "-n", "50", quotes[0].source)
     since, until = failure.log_period
+    first = first_error(view, resource, failure.node)
+    if first is not None and first.line is not None and first.line.stamp.exact:
+        since, until = first.line.stamp.exact - _CONTEXT, first.line.stamp.exact + _CONTEXT
     words = ["journalctl", "--no-pager", f"--since=@{since:.0f}", f"--until=@{until:.0f}"]
     # If the unit has logged no reason, another program may have.
     if view.config(resource).unit and any(quote.gravity >= Gravity.WARNING for quote in quotes):

@@ -86,8 +86,36 @@ def logged_quotes(view: PacemakerView, resource: Resource, node: str) -> list[Qu
     unit = blocking_unit(view, resource, node)
     if unit is not None and (quotes := errors_in(unit.log, is_unit=True)):
         return quotes
-    lines = view.log(resource.name, node)
-    quotes = errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=node in resource.unfit_on)
+    quotes = _quotes_in(view, resource, view.log(resource.name, node), is_standby=node in resource.unfit_on)
+    first = first_error(view, resource, node)
+    return [first, *quotes] if first else quotes
+
+
+def first_error(view: PacemakerView, resource: Resource, node: str) -> Quote | None:
+    """Return the error of the first attempt, if those of the last attempt only report its consequences.
+
+    An error with a reason of its own always wins, because the first cause may have been repaired meanwhile.
+    """
+    first = _quotes_in(view, resource, view.first_log(resource.name, node))[:1]
+    if not first or node in resource.unfit_on:
+        return None
+    from corotui.stack.logs.last_errors import gives_reason  # see `errors_in`
+
+    def is_telling(text: str) -> bool:
+        return gives_reason(text) or bool(view.config(resource).parameters_in(text))
+
+    quotes = _quotes_in(view, resource, view.log(resource.name, node))
+    last = [quote.text for quote in quotes[:1] if quote.gravity >= Gravity.WARNING]
+    last += [stated_reason(failure) for failure in view.failures(resource) if failure.node == node]
+    if any(map(is_telling, last)) or first[0] in quotes[:1] or first[0].gravity < Gravity.WARNING:
+        return None
+    return first[0] if is_telling(first[0].text) or not any(last) else None
+
+
+def _quotes_in(
+    view: PacemakerView, resource: Resource, lines: Sequence[str], *, is_standby: bool = False
+) -> list[Quote]:
+    quotes = errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=is_standby)
     # Of the gravest messages, one with the value of a parameter says best what to correct.
     for quote in quotes:
         if quote.gravity >= quotes[0].gravity and view.config(resource).parameters_in(quote.text):
@@ -130,11 +158,13 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
         return f"Pacemaker could not find or run the agent {resource.agent}"
     if unit := blocking_unit(view, resource, failure.node):
         return unit_problem(unit)
+    if first := first_error(view, resource, failure.node):
+        return f"first {as_logged(first.text)}"
     logged = [quote.text for quote in failure_quotes(view, resource, failure) if quote.text not in stated]
     parts = [quotation(stated)] if stated else []
     if logged and not (stated and stated in logged[0]):
         parts.append(as_logged(logged[0], _MAX_REASON - min(len(stated), _MAX_REASON // 2)))
-    if parts or failure.timed_out or view.depth is Depth.STATUS:
+    if parts or failure.timed_out or not failure.exit_code:  # only the CIB has the exit code
         return "; ".join(parts)
     known = {int(code): f'the agent returned "{name}"' for code, name in _RESULTS.items()}
     returned = f"the agent returned {failure.exit_code}"

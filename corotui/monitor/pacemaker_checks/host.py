@@ -26,6 +26,15 @@ class RequiredUnit:
 
 
 @dataclass(frozen=True, slots=True)
+class LoggedResult:
+    """The result of a resource's action, as the node's controller has logged it."""
+
+    at: float
+    task: str
+    has_failed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class PacemakerHost:
     """The state and the logs of Pacemaker on one node."""
 
@@ -43,6 +52,10 @@ class PacemakerHost:
     """The daemons that a signal has suspended."""
     resource_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The log lines from the time of each resource's last failure."""
+    results: Mapping[str, tuple[LoggedResult, ...]] = field(default_factory=dict)
+    """The results of the same resources in the last hours, oldest first."""
+    first_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The log lines from the first failure of each resource that has failed again without working in between."""
     fencer_log: tuple[str, ...] = ()
     dead: tuple[str, ...] = ()
     """The resources that Pacemaker shows as started without monitoring them, and that are not running."""

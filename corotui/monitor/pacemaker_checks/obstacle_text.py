@@ -10,8 +10,9 @@ from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
 from corotui.cluster.phrasing import format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
 from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
+from corotui.monitor.pacemaker_checks.loops import FailureLoop, loop_of
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, attribute_source
-from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
 from corotui.stack.pacemaker.commands import cleanup_remedy, command_remedy
@@ -176,6 +177,8 @@ def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: b
 
 def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
     """Return the correction of a failure. It has a cleanup only if Pacemaker needs one."""
+    if loop := loop_of(view, resource):
+        return _loop_remedy(view, resource, loop)
     found = correction(view, resource)
     is_recovering = not resource.is_serving and view.scheduler.will_run(resource.name)
     if is_recovering and not may_fail_again:
@@ -187,9 +190,28 @@ def _retry_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bo
     is_manual = may_fail_again or is_delayed
     remedy = cleanup_remedy(view.state, resource, may_fail_again=is_manual, correction=found.steps, recorded_on=nodes)
     if found.parameters and not remedy.is_automatic:
-        noun = "parameter" if len(found.parameters) == 1 else "parameters"
-        return replace(remedy, title=f"check the {noun} {format_list(found.parameters, most=3)} of {resource.name}")
+        return replace(remedy, title=_parameter_title(resource, found.parameters))
     return remedy
+
+
+def _loop_remedy(view: PacemakerView, resource: Resource, loop: FailureLoop) -> Remedy:
+    """Return the correction of a loop. It is never automatic, because Pacemaker is already retrying."""
+    found = correction(view, resource)
+    nodes = [failure.node for failure in loop.failures]
+    steps = found.steps
+    if not steps and view.depth is not Depth.SCHEDULER:
+        steps = f"Run `corotui doctor`, which reads the logs of {resource.name}, and correct the error that it shows."
+    title = f"correct the error of {resource.name} on {format_list(nodes, most=4)}"
+    if found.parameters:
+        title = _parameter_title(resource, found.parameters)
+    cleanup = command("corotui", "cleanup", resource.name)
+    manual = f"{steps} Pacemaker retries automatically. When {resource.name} works again, run `{cleanup}`."
+    return Remedy(title, manual=manual.strip(), pacemaker_subject=resource.name)
+
+
+def _parameter_title(resource: Resource, names: Sequence[str]) -> str:
+    noun = "parameter" if len(names) == 1 else "parameters"
+    return f"check the {noun} {format_list(names, most=3)} of {resource.name}"
 
 
 def _action_remedies(view: PacemakerView, resource: Resource, action: AgentAction) -> Iterator[Remedy]:

@@ -9,6 +9,7 @@ from enum import IntEnum, auto
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.pacemaker_checks.failures import as_logged, failure_reason, failure_verb, logged_messages
+from corotui.monitor.pacemaker_checks.loops import failure_count, loop_of
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.pacemaker.agents import PING_AGENTS, connectivity_attribute
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
@@ -155,15 +156,24 @@ def _replicas(view: PacemakerView, resource: Resource, node: str) -> Iterator[Ob
         yield Obstacle(ObstacleKind.REPLICA, node)
 
 
-def failure_obstacle(view: PacemakerView, resource: Resource, failure: AgentAction) -> Obstacle:
+def loop_obstacles(view: PacemakerView, resource: Resource) -> tuple[Obstacle, ...]:
+    """Return the failures of the loop that a resource is in, if any. The loop's headline has their number."""
+    loop = loop_of(view, resource)
+    return tuple(failure_obstacle(view, resource, item, is_counted=False) for item in loop.failures) if loop else ()
+
+
+def failure_obstacle(
+    view: PacemakerView, resource: Resource, failure: AgentAction, *, is_counted: bool = True
+) -> Obstacle:
     """Return the obstacle for a failed action. Its detail is a clause that lacks only the node."""
     count = view.cib.fail_counts.get(resource.name, {}).get(failure.node, 0)
-    times = f" {count} times" if 1 < count < INFINITY else ""
+    repetitions = failure_count(view, failure) if is_counted and count < INFINITY else 0
+    times = f" {repetitions} times" if repetitions > 1 else ""
     task = "promotion" if failure.task == "promote" else failure.task
     subject = f"its {task} {failure_verb(failure)}{times}"
     reason = failure_reason(view, resource, failure)
     limit = view.config(resource).migration_threshold
-    if limit <= count < INFINITY:
+    if is_counted and limit <= count < INFINITY:
         reason = "; ".join(filter(None, (reason, f"the fail count has reached migration-threshold={limit}")))
     path = view.lock_file(resource.name, failure.node)
     if path and path not in reason:

@@ -8,17 +8,19 @@ from dataclasses import field, replace
 from corotui.classes import dataclass
 from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.monitor.pacemaker_checks.codes import DISABLED, FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.fencing import fencing_failure
+from corotui.monitor.pacemaker_checks.loops import disturbed_by, loop_of
 from corotui.monitor.pacemaker_checks.obstacle_text import (
     HEADLINE_CLAUSES,
     clauses,
     describe,
+    failure_remedy,
     obstacle_evidence,
     obstacle_remedies,
 )
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
+from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, loop_obstacles
 from corotui.monitor.pacemaker_checks.reasons import Explanation, explain, explain_after_cleanup, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.pacemaker.agents import traits_of
@@ -102,6 +104,26 @@ def basis_of(view: PacemakerView, kind: ObstacleKind) -> Basis:
     return REPORTED
 
 
+def loop_finding(view: PacemakerView, resource: Resource, severity: Severity, why: str = "") -> Finding | None:
+    """Return the finding for a resource that keeps failing, or None. It is the same between two attempts."""
+    loop = loop_of(view, resource)
+    if loop is None:
+        return None
+    obstacles = loop_obstacles(view, resource)
+    last = max(failure.at for failure in loop.failures)
+    return Finding(
+        severity,
+        FAILED,
+        loop.describe(resource, describe(obstacles, most=2)),
+        place=resource.name,
+        why=f"{why} Pacemaker retries it after each failure. The last one was at {format_datetime(last)}.".lstrip(),
+        evidence=obstacle_evidence(view, resource, obstacles),
+        remedies=(failure_remedy(view, resource, may_fail_again=True),),
+        disturbs=disturbed_by(view, resource),
+        basis=REPORTED,
+    )
+
+
 def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     """Return the finding for an outage, with the most specific reason in its headline."""
     root = outage.explanation.root
@@ -112,6 +134,10 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     if others:
         relation = "As a result" if outage.paths else "For the same reason"
         why.append(f"{relation}, {format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down.")
+    if outage.kind is ObstacleKind.FAILURE:
+        effects = why[-1] if others else ""
+        if repeated := loop_finding(view, root, Severity.ERROR, effects):
+            return repeated
     why += _consequences(view, root, obstacles)
     condition = condition_of(root, is_recovering=outage.kind is ObstacleKind.ABOUT_TO_START)
     if condition == _HAS_FAILED and outage.kind not in (ObstacleKind.FAILURE, ObstacleKind.GUEST_FENCED):

@@ -19,6 +19,7 @@ from corotui.monitor.pacemaker_checks.obstacles import (
     ObstacleKind,
     attribute_source,
     failure_obstacle,
+    loop_obstacles,
     promotion_obstacles,
     start_obstacles,
 )
@@ -34,7 +35,6 @@ from corotui.stack.pacemaker.values import PROBE, UNPROMOTED_ROLES, is_true
 _UNRUNNABLE = regex(r"unrunnable (\S+?)(?::\d+)? \w+|colocation with (\S+?)(?::\d+)?")
 _ID = regex(r"\w[\w.-]*\w|\w")
 _MAX_DEPTH = 100
-_REPEATING = 600.0  # seconds for which earlier failures explain an action that is running
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,12 +210,11 @@ def _guest_failures(view: PacemakerView, host: Resource) -> Iterator[Obstacle]:
 
 def _behind_pending(view: PacemakerView, resource: Resource, action: AgentAction) -> list[Obstacle]:
     """Return the obstacle for an unfinished action, with the failures that it is recovering from."""
-    failures = [failure for failure in view.failures(resource) if failure.task != PROBE]
-    failed = [failure_obstacle(view, resource, failure) for failure in failures]
-    counts = view.cib.fail_counts.get(resource.name, {})
-    is_repeating = sum(counts.values()) > 1 and any(view.age(failure) < _REPEATING for failure in failures)
     waiting = action_obstacle(view, action)
-    return [*failed, waiting] if is_repeating else [waiting, *failed]
+    if repeated := loop_obstacles(view, resource):
+        return [*repeated, waiting]
+    failures = [failure for failure in view.present_failures(resource) if failure.task != PROBE]
+    return [waiting, *(failure_obstacle(view, resource, failure) for failure in failures)]
 
 
 def _failures_of_stopped(resource: Resource, failures: list[AgentAction]) -> list[AgentAction]:
@@ -319,6 +318,8 @@ def _without_obstacle(view: PacemakerView, resource: Resource, known: tuple[Obst
 
     An unfinished action holds up the rest of its transition.
     """
+    if repeated := loop_obstacles(view, resource):
+        return Explanation(resource, repeated)
     if view.cib.pending:
         oldest = min(view.cib.pending, key=lambda action: action.at)
         return _behind_other_action(view, resource, oldest)

@@ -10,6 +10,7 @@ from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.monitor.pacemaker_checks.codes import FAILED, NO_FAILOVER, RUNS_TWICE
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
+from corotui.monitor.pacemaker_checks.loops import MANY_FAILURES
 from corotui.monitor.pacemaker_checks.obstacle_text import (
     clauses,
     describe,
@@ -18,7 +19,7 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_remedies,
 )
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, health_obstacles
-from corotui.monitor.pacemaker_checks.outages import basis_of, code_of, is_active_twice
+from corotui.monitor.pacemaker_checks.outages import basis_of, code_of, is_active_twice, loop_finding
 from corotui.monitor.pacemaker_checks.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
@@ -30,7 +31,6 @@ from corotui.stack.pacemaker.services import is_container
 from corotui.stack.pacemaker.values import INFINITY, PROBE
 
 _SIMULATE = "Run `corotui review`, which simulates the failure of each node."
-_MANY_FAILURES = 3
 _RECENT = 1800.0  # seconds for which repeated failures are a warning
 
 
@@ -60,6 +60,8 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
             yield _orphan(view, resource)
         elif not resource.is_serving or resource.is_stranded or resource.is_misplaced:
             continue
+        elif repeated := loop_finding(view, resource, Severity.WARNING):
+            yield repeated
         elif obstacles := lost_nodes(view, resource):
             unprotected.setdefault(obstacles, _unprotected(view, resource, obstacles))
         elif failed := _recovered(view, resource):
@@ -173,14 +175,16 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
 
 def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
     """Return the finding for a resource that has failed and is running again, or still has working instances."""
-    failures = sorted(view.failures(resource), key=lambda failure: -failure.at)
+    failures = sorted(view.present_failures(resource), key=lambda failure: -failure.at)
     failures = [failure for failure in failures if failure.task != PROBE or failure.node in resource.failed_on]
     if not failures:
         return None
     obstacles = [failure_obstacle(view, resource, failure) for failure in failures]
     reasons = describe(obstacles, most=2)
     count = sum(view.cib.fail_counts.get(resource.name, {}).values())
-    is_repeating = _MANY_FAILURES <= count < INFINITY and view.age(failures[0]) < _RECENT
+    # A start or a promotion that has succeeded at last has ended its loop.
+    has_crashed = failures[0].task == "monitor" and view.age(failures[0]) < _RECENT
+    is_repeating = has_crashed and MANY_FAILURES <= count < INFINITY
     is_ignored = view.config(resource).on_fail.get(failures[0].task) == "ignore"
     stopped_on = _stopped_after_failure(view, resource, failures)
     if is_ignored:
@@ -190,7 +194,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
     elif stopped_on:
         what = f"{resource.name} is stopped on {format_list(stopped_on, most=4)} after {reasons}."
     elif is_repeating:
-        what = f"{resource.name} keeps failing and being restarted: {reasons}."
+        what = f"{resource.name} is running again, but has failed {count} times: {reasons}."
     elif is_unwatched(resource, view.state):
         what = f"{resource.name} was recovered after {reasons}, but is not monitored now."
     else:

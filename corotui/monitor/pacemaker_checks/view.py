@@ -8,6 +8,7 @@ from functools import cached_property
 from itertools import pairwise
 
 from corotui.classes import dataclass
+from corotui.monitor.pacemaker_checks.attempts import LONGEST_PAUSE, Attempts, last_attempts
 from corotui.monitor.pacemaker_checks.host import PacemakerHost, RequiredUnit
 from corotui.stack.pacemaker.cib import Cib, FenceDevice
 from corotui.stack.pacemaker.fencing import Coverage, fence_coverage
@@ -102,6 +103,13 @@ class PacemakerView:
         by_resource: dict[str, list[AgentAction]] = {}
         for failure in self.cib.failures:
             by_resource.setdefault(failure.resource, []).append(failure)
+        # A failure-timeout erases the failure before the retry, so only the log has it then.
+        for action in self.cib.pending:
+            logged = self.attempts(action.resource, action.node).failures
+            is_recorded = any(item.node == action.node for item in by_resource.get(action.resource, ()))
+            if len(logged) > 1 and not is_recorded and action.at - logged[-1].at < LONGEST_PAUSE:
+                expired = AgentAction(action.resource, action.node, logged[-1].task, int(logged[-1].at))
+                by_resource.setdefault(action.resource, []).append(expired)
         return by_resource
 
     @cached_property
@@ -141,6 +149,30 @@ class PacemakerView:
     def failures(self, resource: Resource) -> list[AgentAction]:
         """Return the last failure of a resource on each node."""
         return self._failures.get(resource.name, [])
+
+    def attempts(self, resource: str, node: str) -> Attempts:
+        """Return the logged failures of a resource's last fault on a node. There are none if no log was read."""
+        return last_attempts(self.hosts[node].results.get(resource, ()) if node in self.hosts else ())
+
+    def present_failures(self, resource: Resource) -> list[AgentAction]:
+        """Return the failures without those that were over before the last one.
+
+        A failure lasts while it keeps the resource off its node. Otherwise it ended when the resource ran again, which
+        is shown by its own node or by a later monitor.
+        """
+        failures = self.failures(resource)
+        counts = self.cib.fail_counts.get(resource.name, {})
+        latest = max(failures, key=lambda failure: failure.at, default=None)
+        present = []
+        for failure in failures:
+            is_used_up = counts.get(failure.node, 0) >= self.config(resource).migration_threshold
+            has_moved = not resource.is_clone and any(
+                item.task == "monitor" and item.at > failure.at for item in failures
+            )
+            works = failure.node in (resource.promoted if failure.task == "promote" else resource.working)
+            if failure is latest or is_used_up or not (works or has_moved):
+                present.append(failure)
+        return present
 
     def will_start(self, resource: Resource) -> bool:
         """True if the scheduler starts a stopped resource. Its recorded failures are then no obstacle."""
@@ -195,6 +227,10 @@ class PacemakerView:
     def log(self, resource: str, node: str) -> tuple[str, ...]:
         """Return the log lines that were collected for a resource on a node."""
         return self.hosts[node].resource_logs.get(resource, ()) if node in self.hosts else ()
+
+    def first_log(self, resource: str, node: str) -> tuple[str, ...]:
+        """Return the log lines of the first failure of a resource that has failed again without working in between."""
+        return self.hosts[node].first_logs.get(resource, ()) if node in self.hosts else ()
 
 
 def brief_view(state: Pacemaker, cib: Cib | None) -> PacemakerView:

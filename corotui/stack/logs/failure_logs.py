@@ -42,6 +42,7 @@ _REPLICATING = regex(
     r"|WSREP: Synchronized with group, ready for connections)$"
 )
 """PostgreSQL, Redis or Galera has begun to replicate."""
+_SHUTDOWN_REQUEST = regex(r"Caught 'Terminated' signal|Shutting down in response to IPC request")
 _UNIT_ENDINGS = {
     LogKind.UNIT_OBSTACLE: Gravity.ERROR,
     LogKind.UNIT_KILLED: Gravity.WARNING,
@@ -130,7 +131,7 @@ def daemon_errors(lines: Sequence[str], unit: str) -> list[Quote]:
     programs = DAEMON_TAGS[unit]
     run = _last_run(journal)
     position = next((number for number, line in enumerate(run) if _is_ending(line, programs)), len(run))
-    if _is_requested_stop(run[position:]):
+    if _is_requested_stop(run[position:]) or _has_ended_orderly(run, position):
         return []
     ended = _time(run[min(position, len(run) - 1)]) if run else 0.0
     quotes = []
@@ -152,6 +153,20 @@ def _is_requested_stop(ending: Sequence[ParsedLine]) -> bool:
     return any(
         _kind(line) is LogKind.UNIT_STOPPING for line in ending if _time(line) <= _time(ending[0]) + _SAME_MOMENT
     )
+
+
+def _has_ended_orderly(run: Sequence[ParsedLine], position: int) -> bool:
+    """True if Pacemaker was asked directly, or if a stop by systemd began before the first of the lines."""
+    if any(_is_from_systemd(line) and _kind(line) is LogKind.UNIT_DIED for line in run):
+        return False
+    if position == len(run):
+        return any(_is_from_systemd(line) and line.text.startswith("Stopped ") for line in run)
+    return any(line.program == "pacemakerd" and is_shutdown_request(line.text) for line in run)
+
+
+def is_shutdown_request(message: str) -> bool:
+    """True if pacemakerd reports SIGTERM or `pacemakerd --shutdown`. Its exit after a fatal error is a success too."""
+    return _SHUTDOWN_REQUEST.search(message) is not None
 
 
 def output_quotes(output: str, line: ParsedLine | None = None) -> Iterator[Quote]:

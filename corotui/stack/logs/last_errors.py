@@ -69,9 +69,9 @@ _AFTERMATH = regex(
 _REASON = regex(
     r"(?i)\bno (?!longer|such device or address)"
     r"|(?:\bnot|n't) (?:\w+ )?(?:found|find|exist|permitted|allowed|supported|installed|configured"
-    r"|valid|set|match|resolve|authorized)|to (?:find|resolve)|denied|invalid|in use|missing|unknown (?!error)|corrupt"
-    r"|unrecognized|unsupported|expired|mismatch|illegal|malformed|incompatible|insufficient|conflict|duplicate|syntax"
-    r"|\b(?:must|bad|wrong|too|already|because)\b|unauthori|authenticat|forbidden|certificate|split.brain|exception"
+    r"|valid|set|match|resolve|authorized)|to (?:find|resolve)|denied|invalid|in use|missing|unknown (?!error|state)"
+    r"|corrupt|unrecognized|unsupported|expired|mismatch|illegal|malformed|incompatible|insufficient|conflict|duplicate"
+    r"|syntax|\b(?:must|bad|wrong|too|already|because)\b|unauthori|authenticat|forbidden|certificate|split.brain|exception"
     r"|(?-i:[a-z]Error: )|\b(?:have|has|need) to\b|inconsistent|requires?\b"
 )
 """Words that say what is wrong, and not only what could not be done."""
@@ -140,11 +140,16 @@ def names_system_error(message: str) -> bool:
     return _SYSTEM_ERROR.search(message[:_MAX_LENGTH]) is not None
 
 
+def gives_reason(message: str) -> bool:
+    """True if a message says what is wrong, and not only what could not be done."""
+    return _REASON.search(message[:_MAX_LENGTH]) is not None or names_system_error(message)
+
+
 def explanatory_weight(rating: Gravity, message: str) -> float:
     """Return the number by which errors are ranked. Of two ordinary errors, one that says what is wrong is better."""
     if rating is Gravity.ERROR and _NOT_RUNNING.fullmatch(message):
         return rating - 0.5  # it explains a failed monitor, but not why the service has ended
-    if rating is Gravity.FATAL and not (_REASON.search(message[:_MAX_LENGTH]) or names_system_error(message)):
+    if rating is Gravity.FATAL and not gives_reason(message):
         return rating - 0.1  # it may be only a banner
     is_specific = rating in (Gravity.WARNING, Gravity.ERROR) and _REASON.search(message[:_MAX_LENGTH])
     return rating + 0.75 if is_specific else rating

@@ -94,7 +94,6 @@ def test_values_of_unknown_parameters_are_neither_stored_nor_shown():
 @pytest.mark.parametrize(("stop_at", "has_error"), [("18:00:10.002", False), ("18:00:15.000", True)])
 def test_error_during_a_requested_stop_is_no_cause_in_either_order_of_the_journal(stop_at, has_error):
     lines = [
-        "2026-12-26T18:00:10.001+0000 node1 pacemakerd[7]:  notice: Caught 'Terminated' signal",
         "2026-12-26T18:00:10.001+0000 node1 pacemakerd[7]:  notice: Shutting down Pacemaker",
         f"2026-12-26T{stop_at}+0000 node1 systemd[1]: Stopping pacemaker.service...",
         "2026-12-26T18:00:16.000+0000 node1 pacemakerd[7]:  error: Could not get executable for PID 9: No such process",

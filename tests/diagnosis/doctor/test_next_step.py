@@ -26,10 +26,8 @@ from corotui.diagnosis.doctor.advise.client_impact import describe_impact
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
-from corotui.diagnosis.doctor.examine import Agents, examine
-from corotui.diagnosis.doctor.guidance import Guidance
+from corotui.diagnosis.doctor.examine import Agents
 from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
-from corotui.errors import NodeUnreachableError
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
@@ -39,7 +37,6 @@ from corotui.monitor.model import DeviceView, NodeView, RingEvent
 from corotui.monitor.pacemaker_checks.codes import UNCLEAN
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
-from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
@@ -48,77 +45,17 @@ from corotui.stack.pacemaker.status_xml import parse_status
 from corotui.stack.replication import stored
 from tests.support import overviews
 from tests.support.cibs import edited, without
-from tests.support.pacemaker_replay import load, replay
+from tests.support.database_scene import Scene
+from tests.support.pacemaker_replay import load
 from tests.support.recorded_evidence import (
     CLUSTER,
     DANGEROUS_COMMANDS,
-    assert_held_to_the_rules,
-    conf_of,
-    no_sleep,
-    recorded_nodes,
     remove_from_ring,
 )
 from tests.support.stored_data import OUTPUTS
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
-INSTANCE = ".//resource[@id='pgsql']/node[@name='{}']"
-HOLD = ET.tostring(RepairHold("pgsql-clone", "node1").to_xml(), encoding="unicode")
 LISTENER = 'LISTEN 0 5 *:5432 *:* users:(("postgres",pid=7,fd=3))\n/proc/7/environ:OCF_RESOURCE_INSTANCE=pgsql'
-
-
-class Scene:
-    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr("corotui.stack.replication.query._CLIENTS", {})
-        self.recording = load("pgsql", ('type="pgsql"', 'type="pgsqlms"'), ("heartbeat:pgsql", "heartbeat:pgsqlms"))
-        self.status = self.recording["status"]["node1"]["status"][1]
-        self.nodes = recorded_nodes()
-        self.nodes["node2"].stored = OUTPUTS["promoted"].replace("suspended:", "other:")
-        self.cluster = CLUSTER
-        self.history: tuple[RingEvent, ...] = ()
-
-    def stop_instance(self, name: str) -> None:
-        stopped = edited(self.status, f"{INSTANCE.format(name)}/..", role="Stopped", active="false")
-        self.status = without(stopped, INSTANCE.format(name))
-
-    def take_offline(self, name: str, *, unclean: str = "false") -> None:
-        self.status = edited(self.status, f"nodes/node[@name='{name}']", online="false", unclean=unclean)
-
-    def boot_without_daemons(self, name: str, data: str) -> None:
-        self.stop_instance(name)
-        self.take_offline(name)
-        remove_from_ring(self.nodes, name)
-        self.nodes[name].stopped()
-        self.nodes[name].stored = OUTPUTS[data]
-
-    def lose(self, name: str) -> None:
-        self.nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
-
-    def hold(self) -> None:
-        self.recording["cib"] = self.recording["cib"].replace("</constraints>", f"{HOLD}</constraints>")
-
-    async def guidance(self, agents: Agents = Agents.FENCE) -> Guidance:
-        self.recording["status"] = {"node1": {**self.recording["status"]["node1"], "status": (0, self.status)}}
-        for node in self.nodes.values():
-            replay(node, self.recording)
-        conf = conf_of(self.nodes["node2"])
-        self.found = await examine(
-            Shells(self.nodes),
-            cluster=self.cluster,
-            conf=conf,
-            agents=agents,
-            sleep=no_sleep,
-            read_history=lambda: self.history,
-        )
-        for finding in self.found.findings:
-            for remedy in finding.remedies:
-                assert_held_to_the_rules(remedy)
-        state = next(node.pacemaker for node in self.found.nodes if node.pacemaker)
-        health = cluster_health(with_pacemaker(self.found.case.context.ring, state))
-        return guide(self.found.case.context, self.found.findings, health)
-
-    @property
-    def fixes(self) -> list[Remedy]:
-        return [remedy for finding in self.found.findings for remedy in finding.chosen_remedies]
 
 
 @pytest.fixture

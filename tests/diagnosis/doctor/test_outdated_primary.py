@@ -11,7 +11,7 @@ from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import RingEvent
 from corotui.stack.replication.repair import DataDamage, data_problems
 from corotui.stack.replication.stored import DataState
-from tests.diagnosis.doctor.test_next_step import Scene
+from tests.support.database_scene import Scene
 from tests.support.stored_data import OUTPUTS, PAF, stored
 
 SUCCESSOR = replace(stored("promoted", "node2"), state=DataState.CRASHED)

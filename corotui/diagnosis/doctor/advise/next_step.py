@@ -11,12 +11,13 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
 from corotui.diagnosis.doctor.checks.dead_nodes import objections_to_declaring
+from corotui.diagnosis.doctor.checks.instability import LINK_FLAPS
 from corotui.diagnosis.doctor.checks.shutdown import SHUTDOWN_BLOCKED
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.forced_quorum import QUORUM_FORCED
-from corotui.monitor.health import Health, HealthState
+from corotui.monitor.health import Health, HealthState, flapping_now
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.pacemaker_checks.codes import HELD, NOT_JOINED, PACEMAKER_UNKNOWN, RUNS_TWICE, UNCLEAN
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
@@ -42,7 +43,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     view = pacemaker_view(context)
     outage = " ".join((*_splits(state, findings), *_lacks(context, state), *_blockers(context, state, view)))
-    is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK)
+    is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK) and not flapping_now(context.ring)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     if any(finding.role is Role.PROBLEM for finding in findings):
         candidates = [finding for finding in candidates if finding.role is not Role.RISK]
@@ -72,6 +73,11 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     for finding in sorted(candidates, key=urgency):
         if urgency(finding) in _IMMEDIATE or (is_electing and finding.remedies[0].starts_daemon):
             return Guidance(outage, finding)
+    # The cluster is always busy with the next attempt of a loop. An automatic fix would need a settled state.
+    for finding in sorted(candidates, key=urgency):
+        is_loop = bool(finding.disturbs) or finding.code == LINK_FLAPS
+        if is_loop and not finding.remedies[0].is_automatic:
+            return Guidance(outage, finding)
     return Guidance(outage, awaited=awaited)
 
 
@@ -79,7 +85,7 @@ def _has_step(finding: Finding, *, is_healthy: bool) -> bool:
     if finding.severity not in (Severity.ERROR, Severity.WARNING) or finding.is_past or not finding.remedies:
         return False
     first = finding.remedies[0]
-    if first.is_automatic or first.manual_commands:
+    if first.is_automatic or first.manual_commands or finding.disturbs:
         return True
     # General advice for a cluster that works is not a step, because nothing would show that it was followed.
     return bool(first.manual) and (finding.severity is Severity.ERROR or not is_healthy)

@@ -325,11 +325,8 @@ def _recovery(context: DiagnosisContext, data: StoredData, node: str) -> Remedy:
 def _unread_nodes(context: DiagnosisContext, database: Database) -> list[str]:
     """Return the nodes that may have a copy of the database, and whose files were not read."""
     without_copy = set(database.unprobed_nodes) - set(database.held_nodes)
-    unread = []
-    for node in context.nodes:
-        if node.name not in without_copy and not any(data.database == database for data in node.stored):
-            unread.append(node.name)
-    return unread
+    unread = [node.name for node in context.nodes if not any(data.database == database for data in node.stored)]
+    return [name for name in unread if name not in without_copy]
 
 
 def _unlocking(context: DiagnosisContext, problem: DataProblem, node: str) -> Remedy:

@@ -17,7 +17,7 @@ from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, STOPPED
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.pacemaker_checks.nodes import stopped_sentence
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import resource_errors, unit_kind
+from corotui.stack.logs.failure_logs import is_shutdown_request, resource_errors, unit_kind
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.last_errors import message_of
 from corotui.stack.logs.recognize import diagnostic_event, message_event
@@ -117,7 +117,7 @@ def logged_reason(host: PacemakerHost) -> DaemonReason | None:
     kinds = {text: _kind_of(text) for text in map(message_of, host.log)}
     # Pacemaker 2.1 logs an error at every stop in maintenance mode, which is meant to leave the resources running.
     severe = [text for text, kind in kinds.items() if _is_severe(text) and kind is not LogKind.RESOURCES_LEFT_RUNNING]
-    if host.uptime is None and _was_stopped(host):  # an error during a requested stop is not its cause
+    if _was_stopped(host):  # an error during a requested stop is not its cause
         return None
     if not severe and LogKind.RESOURCES_LEFT_RUNNING in kinds.values():  # the other lines come from the resources
         return None
@@ -160,12 +160,14 @@ def _is_severe(message: str) -> bool:
 
 
 def _was_stopped(host: PacemakerHost) -> bool:
-    """True if systemd's last job for the service was a stop, and the service did not fail."""
+    """True if the last request to systemd or to pacemakerd was a stop, and the service did not fail."""
     last_job = None
     for line in host.log:
         event = message_event("systemd", message_of(line))
         if event is not None and event.kind in (LogKind.UNIT_STARTING, LogKind.UNIT_STARTED, LogKind.UNIT_STOPPING):
             last_job = event.kind
+        elif is_shutdown_request(line):
+            last_job = LogKind.UNIT_STOPPING
     return last_job is LogKind.UNIT_STOPPING and host.unit.get("Result") == "success" and not _has_failed(host)
 
 

@@ -33,6 +33,7 @@ from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.checks.instability import departure_times
 from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
+from corotui.diagnosis.doctor.checks.shared.standing import disturbed_by_node
 from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -298,6 +299,8 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                         manual=f"Run `journalctl -n 200` on {name}, and read what precedes each stop of corosync.",
                     ),
                 ),
+                breaks=(Subject(Part.MEMBERSHIP, name),) if context.is_outside_ring(name) else (),
+                disturbs=disturbed_by_node(context, name),
                 basis=basis,
             )
 

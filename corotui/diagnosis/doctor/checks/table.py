@@ -13,6 +13,7 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.checks import (
     client_ports,
     daemon,
+    daemon_loops,
     data,
     dead_nodes,
     discarded_packets,
@@ -107,6 +108,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     # The corosync daemon.
     _per_node(daemon.unreachable, lambda node: not node.reachable),
     _per_node(daemon.not_installed, lambda node: node.is_down),
+    _per_node(daemon_loops.daemon_loops, lambda node: node.reachable),
     # During boot, missing addresses and failed name lookups are not faults.
     _per_node(daemon.service_in_transition, lambda node: node.is_waiting),
     _per_node(daemon.service_in_transition, lambda node: node.is_changing),

@@ -11,6 +11,7 @@ from dataclasses import field
 from corotui.classes import dataclass
 from corotui.cluster.gaps import QueryGap, Topic, has_read
 from corotui.conf.host import parse_address
+from corotui.diagnosis.doctor.collect.daemon_runs import DaemonRuns
 from corotui.diagnosis.doctor.collect.injected_fault import InjectedFault
 from corotui.diagnosis.doctor.collect.listeners import TcpListener
 from corotui.diagnosis.doctor.collect.loaded_files import LoadedFiles
@@ -80,6 +81,8 @@ class NodeEvidence:
     """Recent warnings and errors from Pacemaker, SBD, DLM, Proxmox VE and the kernel, oldest first."""
     loaded: LoadedFiles = field(default_factory=LoadedFiles)
     """The start times of the daemons, and the times of the files that they read."""
+    runs: DaemonRuns = field(default_factory=DaemonRuns)
+    """How the runs of corosync and Pacemaker have ended in the last hour."""
     network: NetworkState = field(default_factory=NetworkState)
     """The kernel's network settings that can affect cluster traffic."""
     listeners: tuple[TcpListener, ...] = ()

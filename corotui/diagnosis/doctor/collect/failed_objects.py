@@ -17,6 +17,7 @@ from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.pacemaker_checks.codes import MISPLACED, NOT_JOINED, READ_ONLY, STOPPED
 from corotui.monitor.pacemaker_checks.failures import blocking_unit, logged_quotes, stated_reason
+from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.proxmox import pmxcfs
@@ -148,7 +149,7 @@ def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> FindingSubjec
 def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> FindingSubject:
     members = view.members(finding.place)
     resource = next((member for member in members if view.failures(member)), members[0])
-    failures = sorted(view.failures(resource), key=lambda failure: failure.at)
+    failures = sorted(view.present_failures(resource), key=lambda failure: failure.at)
     config = view.config(resource)
     names = (resource.name, *resource.parents, *(location.name for location in view.locations(resource)))
     by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
@@ -157,6 +158,9 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         return FindingSubject(nodes, (*names, *config.names))
     first = failures[0]
     errors = tuple(logged_quotes(view, resource, first.node))
+    # A change during a loop is an attempt to repair it, and not its cause.
+    loop = loop_of(view, resource)
+    onset = loop.since if loop else None
     unit = blocking_unit(view, resource, first.node)
     if unit is not None:
         names = (*names, unit.name)
@@ -174,7 +178,7 @@ def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: F
         config=config,
         errors=errors,
         suppliers=tuple(_suppliers(view, errors, resource, first.node)),
-        at=first.at + first.seconds,
+        at=first.at + first.seconds if onset is None else onset,
         was_running=first.task == "monitor",
         start_timed_out=first.task == "start" and first.timed_out,
         runs_elsewhere=bool(resource.working),

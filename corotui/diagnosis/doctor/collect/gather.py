@@ -22,6 +22,7 @@ from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of
 from corotui.conf.document import conf_nodes
 from corotui.conf.document import parse as parse_conf
+from corotui.diagnosis.doctor.collect.daemon_runs import RUNS_SECTION, parse_daemon_runs
 from corotui.diagnosis.doctor.collect.evidence import ConfTest, NodeEvidence, resolved
 from corotui.diagnosis.doctor.collect.injected_fault import FAULT_SECTION, parse_injected_fault, without_test_rules
 from corotui.diagnosis.doctor.collect.listeners import LISTENERS_SECTION, parse_listeners
@@ -258,6 +259,7 @@ async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         log=daemon_log(section("log")),
         stack_log=log_lines(section("stack-log")),
         loaded=parse_loaded_files(sections),
+        runs=parse_daemon_runs(sections),
         network=parse_network_state(sections, routes),
         listeners=parse_listeners(section("listeners").text),
         refused_logs=log_lines(section("log-refused")),
@@ -443,6 +445,7 @@ section stack-log stack_log
 section log logs
 section log-refused printf %s "$refused"
 """
+    + RUNS_SECTION
     + FAULT_SECTION
     + LISTENERS_SECTION
     + LOADED_SECTION

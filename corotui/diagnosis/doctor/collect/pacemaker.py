@@ -6,7 +6,7 @@ Logs and the scheduler's scores are read only if something is wrong. The parsers
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -19,20 +19,30 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_na
 from corotui.diagnosis.doctor.collect.scheduler import analyze
 from corotui.diagnosis.resets.values import parse_assignments
 from corotui.errors import CorotuiError
-from corotui.monitor.pacemaker_checks.host import PacemakerHost, RequiredUnit
+from corotui.monitor.pacemaker_checks.attempts import MONITOR, last_attempts
+from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost, RequiredUnit
 from corotui.monitor.pacemaker_checks.unwatched import can_check, is_unwatched
 from corotui.monitor.query import PacemakerQueries, query_pacemaker_and_cib
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, FramedScript, OutputSection, read_script, text_seen
+from corotui.ssh.remote_script import (
+    JOURNAL_RESPONDS,
+    MISSING_SECTION,
+    FramedScript,
+    OutputSection,
+    read_script,
+    text_seen,
+)
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.failure_logs import may_explain
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.query import fetch_cib, fetch_state_and_cib
 from corotui.stack.pacemaker.replica import Replica
-from corotui.stack.pacemaker.resource_config import exclusive_directory, systemd_unit
+from corotui.stack.pacemaker.resource_config import ResourceConfig, exclusive_directory, systemd_unit
 from corotui.stack.pacemaker.scheduler import parse_scheduler
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus, QueryProblem
@@ -115,7 +125,52 @@ async def with_pacemaker_evidence(
             pacemaker_host=parse_host(sections, requests[node.name]) if sections else None,
         )
 
-    return tuple(map(completed, nodes))
+    nodes = tuple(map(completed, nodes))
+    if cib is None:
+        return nodes
+    return tuple(await asyncio.gather(*(_with_attempt_logs(shells, node, state, cib) for node in nodes)))
+
+
+async def _with_attempt_logs(shells: Shells, node: NodeEvidence, state: Pacemaker, cib: Cib) -> NodeEvidence:
+    """Read the logs of the failures that only the first answer has shown. A single failure needs no such query."""
+    host = node.pacemaker_host
+    if host is None:
+        return node
+    requests = list(_attempt_requests(host, pacemaker_name(node, state), state, cib))
+    if not requests:
+        return node
+    answers = await on_nodes(shells.for_nodes([node.name]), lambda shell: SCRIPT.run(shell, *_words(requests)))
+    sections = answers.ok.get(node.name, {})
+    logs = {**host.resource_logs, **_resource_logs(sections, requests, "last_failure_log")}
+    first_logs = _resource_logs(sections, requests, "first_failure_log")
+    return replace(node, pacemaker_host=replace(host, resource_logs=logs, first_logs=first_logs))
+
+
+def _attempt_requests(host: PacemakerHost, name: str, state: Pacemaker, cib: Cib) -> Iterator[Request]:
+    recorded = {failure.resource: failure for failure in cib.failures if failure.node == name}
+    for resource in state.resources:
+        attempts = last_attempts(host.results.get(resource.name, ()))
+        if attempts.first is None or name in resource.unfit_on:
+            continue
+        config = replace(cib.config(resource.name), agent=resource.agent)
+        last = attempts.failures[-1]
+        periods = {}
+        if attempts.first is not last:
+            periods["first_failure_log"] = _period_of(attempts.first, host.results[resource.name], config)
+        if resource.name in recorded and recorded[resource.name].log_period[0] < attempts.floor - 1:
+            periods["last_failure_log"] = recorded[resource.name].log_period  # it began during an earlier failure
+        elif resource.name not in recorded and attempts.failures[1:]:
+            periods["last_failure_log"] = _period_of(last, host.results[resource.name], config)  # it has expired
+        for function, (since, until) in periods.items():
+            yield (function, resource.name, f"{max(since, attempts.floor):.0f} {until:.0f}", *config.log_arguments)
+
+
+def _period_of(failure: LoggedResult, results: Sequence[LoggedResult], config: ResourceConfig) -> tuple[float, float]:
+    """Return when a failure may have logged its reason. A start or promotion begins after the previous action."""
+    if failure.task == MONITOR:
+        return failure.at - config.detection_seconds - 2, failure.at + 1
+    previous = [result.at for result in results if result.at < failure.at]
+    return max((failure.at - _LOG_SECONDS, *previous)), failure.at + 1
 
 
 async def _analyze(shells: Shells, state: Pacemaker, copy: CibCopy | None) -> SchedulerOutput:
@@ -271,13 +326,28 @@ def _lines(text: str) -> tuple[str, ...]:
     return tuple(excerpt(line, _MAX_LINE) for line in lines_of(text) if line.strip())
 
 
+def _resource_logs(
+    sections: Mapping[str, OutputSection], requests: Sequence[Request], function: str
+) -> dict[str, tuple[str, ...]]:
+    logs = _answers(sections, requests, function)
+    return {name: tuple(filter(may_explain, _lines(section.text))) for name, section in logs.items()}
+
+
+def _results(text: str, resources: Collection[str]) -> dict[str, tuple[LoggedResult, ...]]:
+    found: dict[str, list[LoggedResult]] = {}
+    for _, event in lines_of_kind(_lines(text), LogKind.OPERATION_RESULT):
+        if event.resource in resources:
+            found.setdefault(event.resource, []).append(LoggedResult(event.at, event.action, not event.ok))
+    return {name: tuple(results) for name, results in found.items()}
+
+
 def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request]) -> PacemakerHost:
     """Parse the answers about one node's daemons and resources."""
     facts: dict[str, list[str]] = {}
     for line in _lines(text_seen(_answers(sections, requests, "daemons"), "")):
         key, _, value = line.partition(" ")
         facts.setdefault(key, []).append(value)
-    logs = _answers(sections, requests, "failure_log")
+    logs = _resource_logs(sections, requests, "failure_log")
     units = [line for item in _answers(sections, requests, "active_units").values() for line in _lines(item.text)]
     checks = _answers(sections, requests, "is_running")
     locks = _answers(sections, requests, "lock_file")
@@ -291,7 +361,8 @@ def parse_host(sections: Mapping[str, OutputSection], requests: Sequence[Request
         full_directories=tuple(facts.get("full", ())),
         unwritable=tuple(facts.get("unwritable", ())),
         suspended=tuple(facts.get("suspended", ())),
-        resource_logs={name: tuple(filter(may_explain, _lines(section.text))) for name, section in logs.items()},
+        resource_logs=logs,
+        results=_results(sections.get("results", MISSING_SECTION).text, logs),
         fencer_log=_lines(text_seen(_answers(sections, requests, "fencer_log"), "")),
         dead=tuple(name for name, section in checks.items() if section.exit_code == _NOT_RUNNING),
         checked=tuple(checks),

@@ -19,6 +19,16 @@ failure_log() {
     resource_log $2 "$1" "$3" "$4" "$5"
 }
 
+first_failure_log() { failure_log "$@"; }
+last_failure_log() { failure_log "$@"; }
+
+# The results of the resources' actions. The CIB has only the last failure of each resource.
+results() {
+    journal_responds || return 125
+    newest_entries 3000 journal -b --since=-6h SYSLOG_IDENTIFIER=pacemaker-controld SYSLOG_IDENTIFIER=crmd \
+        _UID=0 "_UID=$(user_id hacluster)" | grep -F 'Result of ' | tail -n 1000 | cut -c 1-240
+}
+
 # inactive_dependencies UNIT: print "unit NAME RELATION UNIT STATE" for each dependency of a unit that is not active.
 # Wants counts only for a unit that has failed or is starting, and After only for one that is starting.
 inactive_dependencies() {
@@ -168,6 +178,8 @@ daemons() {
     {
         [ -z "$run" ] || newest_entries 60 journal -b -p warning $run
         [ -z "$run" ] || newest_entries 5 journal -b $run _TRANSPORT=stdout
+        [ -z "$run" ] || newest_entries 60 journal -b $run SYSLOG_IDENTIFIER=pacemakerd |
+            grep -e "Caught 'Terminated'" -e 'in response to IPC request'
         # After a stop in maintenance mode, systemd logs a line for each process of the resources.
         journal -b -n 2000 UNIT=pacemaker.service _PID=1 | grep -v 'remains running after unit stopped' | tail -n 6
     } | sort -s -k 1,1 | sed 's/^/log /'
@@ -175,6 +187,7 @@ daemons() {
 
 shift
 pacemaker_pids=$(daemon_pids pacemakerd)
+case " $* " in *" failure_log "*) section results results ;; esac
 number=0
 while [ $# -ge 6 ]; do
     section "$number" "$1" "$2" "$3" "$4" "$5" "$6"

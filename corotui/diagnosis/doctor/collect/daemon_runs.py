@@ -1,0 +1,139 @@
+"""Reads how the runs of corosync and Pacemaker have ended in the last hour, and what started just before."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import field
+
+from corotui.classes import dataclass
+from corotui.cluster.phrasing import excerpt
+from corotui.cluster.redaction import redact
+from corotui.cluster.text import lines_of
+from corotui.patterns import regex
+from corotui.ssh.remote_script import MISSING_SECTION, OutputSection
+from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.recognize import message_event
+
+RUNS_SECTION = r"""
+# unit_lines MATCH...: print "TIME UNIT MESSAGE" for each entry. Before version 251, systemd's messages lack the unit.
+unit_lines() {
+    limit 5 journalctl -q --no-pager -b -o export "$@" | awk '
+        function finish() { if (at) print at, unit ? unit : "-", substr(text, 1, 300); at = unit = text = "" }
+        /^__CURSOR=/ { finish() }
+        /^__REALTIME_TIMESTAMP=/ { at = substr($0, 22, length($0) - 27) }
+        /^UNIT=/ { unit = substr($0, 6) }
+        /^MESSAGE=/ { text = substr($0, 9) }
+        END { finish() }'
+}
+# The other queries run only after a daemon has ended twice.
+daemon_runs() {
+    [ -d /run/systemd/system ] || return 127
+    journal_responds || return 125
+    runs=$(unit_lines --since=-1h _PID=1 UNIT=corosync.service UNIT=pacemaker.service)
+    printf '%s\n' "$runs"
+    case $runs in *"service Stopping "*"service Start"*"service Stopping "*)
+        for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" { print $1 }' | uniq | tail -n 6); do
+            unit_lines --since="@$((at - 5))" --until="@$((at + 1))" _PID=1 + _UID=0 _COMM=cron _COMM=crond |
+                grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)' | sed 's/^/job /'
+        done
+        accepting 1 limit 3 systemctl show -p Id -p Unit -- '*.timer' | sed 's/^/timer /' ;;
+    esac
+    case $runs in *"ain process exited"*"ain process exited"*)
+        for daemon in corosync pacemaker; do
+            at=$(printf '%s\n' "$runs" |
+                awk -v unit=$daemon.service '$2 == unit && /ain process exited/ { at = $1 } END { print at }')
+            [ $daemon = corosync ] && tag=corosync || tag=pacemakerd
+            [ -z "$at" ] || daemon_log $((at - 15)) $((at + 1)) $daemon $tag | sed "s/^/log $daemon /"
+        done ;;
+    esac
+}
+section daemon-runs daemon_runs
+"""
+_RUN = regex(r"(\d{1,12}) (corosync|pacemaker)\.service (.*)")
+_JOB = regex(r"job (\d{1,12}) (?:([\w:.@\\-]+\.service) Start.*|- .* CMD \( *(.*)\))")
+_LOG = regex(r"log (corosync|pacemaker) (.*)")
+_DAEMON_COMMAND = regex(r"(?:systemctl|service|killall|pkill|pcs|crm)(?: [\w.-]+){1,4}")
+_PROGRAM = regex(r"(?<![^\s;&|])/[\w./-]+")
+_MAX_RUNS = 400
+_MAX_LINE = 400  # characters
+
+
+@dataclass(frozen=True, slots=True)
+class DaemonEnd:
+    """The end of a daemon's run. Reports store the fields by name, as those of the classes below."""
+
+    daemon: str
+    at: float
+    started_at: float | None = None
+    """None if the start has failed, or was before the last hour."""
+    status: str = ""
+    """How the process has ended, such as "code=killed, status=9/KILL". Empty for a stop by systemd."""
+
+
+@dataclass(frozen=True, slots=True)
+class StartedJob:
+    """A unit or a cron job that started in the seconds before a stop."""
+
+    at: float
+    unit: str = ""
+    command: str = ""
+    """The part of a cron job's command that cannot be a secret."""
+
+
+@dataclass(frozen=True, slots=True)
+class DaemonRuns:
+    """What a node's journal shows about the runs of the daemons."""
+
+    ends: tuple[DaemonEnd, ...] = ()
+    jobs: tuple[StartedJob, ...] = ()
+    timers: Mapping[str, str] = field(default_factory=dict)
+    """The timer of each unit that has one."""
+    crash_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The lines before the last crash of each daemon."""
+
+
+def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
+    """Parse the output of `RUNS_SECTION`. Never raises."""
+    lines = list(lines_of(sections.get("daemon-runs", MISSING_SECTION).text))
+    logs: dict[str, list[str]] = {}
+    for match in filter(None, map(_LOG.fullmatch, lines)):
+        logs.setdefault(match[1], []).append(excerpt(redact(match[2]), _MAX_LINE))
+    return DaemonRuns(
+        tuple(_ends(lines))[-_MAX_RUNS:],
+        tuple(dict.fromkeys(_jobs(lines))),
+        _timers(lines),
+        {daemon: tuple(log) for daemon, log in logs.items()},
+    )
+
+
+def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
+    started: dict[str, float] = {}
+    ended = set()
+    for match in filter(None, map(_RUN.fullmatch, lines)):
+        at = float(match[1])
+        daemon = match[2]
+        event = message_event("systemd", match[3])
+        if event is None:
+            continue
+        if event.kind in (LogKind.UNIT_STARTING, LogKind.UNIT_STARTED):
+            ended.discard(daemon)
+        if event.kind is LogKind.UNIT_STARTED:
+            started[daemon] = at
+        elif event.kind in (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED) and daemon not in ended:
+            ended.add(daemon)  # a daemon that fails during its stop has still been stopped
+            yield DaemonEnd(daemon, at, started.pop(daemon, None), event.detail)
+
+
+def _jobs(lines: Sequence[str]) -> Iterator[StartedJob]:
+    for match in filter(None, map(_JOB.fullmatch, lines)):
+        if match[2]:
+            yield StartedJob(float(match[1]), unit=match[2])
+        elif known := _DAEMON_COMMAND.search(match[3]) or _PROGRAM.search(match[3]):
+            yield StartedJob(float(match[1]), command=redact(known[0]))
+
+
+def _timers(lines: Sequence[str]) -> dict[str, str]:
+    """systemctl prints the two properties of each timer in an order of its own."""
+    timers = [line.removeprefix("timer Id=") for line in lines if line.startswith("timer Id=")]
+    units = [line.removeprefix("timer Unit=") for line in lines if line.startswith("timer Unit=")]
+    return dict(zip(units, timers, strict=True)) if len(units) == len(timers) else {}

@@ -1,0 +1,51 @@
+"""Decides whether a diagnosis still describes the cluster that the monitor sees. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from corotui.cluster.finding import Finding
+from corotui.monitor.diagnosis_trigger import Symptoms
+from corotui.monitor.health import HealthKind, HealthProblem
+from corotui.monitor.model import Ring
+
+if TYPE_CHECKING:  # the console opens sooner without the doctor
+    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+
+LOOP_REFRESH = 30.0
+"""Seconds between two diagnoses of a loop. Its symptoms do not show when it has ended."""
+_SUMMARIES = (HealthKind.PACEMAKER_ERROR, HealthKind.PACEMAKER_WARNING, HealthKind.UNSTABLE)
+"""These have no subject, and stand for the other symptoms."""
+
+
+def has_same_symptoms(diagnosed: Symptoms, present: Symptoms, findings: Sequence[Finding]) -> bool:
+    """True if the symptoms differ only in those that come and go with a loop among the findings."""
+    disturbed = {name for finding in findings for name in finding.disturbs}
+    if not disturbed:
+        return diagnosed == present
+    return all(_is_of_loop(symptom, disturbed) for symptom in diagnosed ^ present)
+
+
+def _is_of_loop(symptom: HealthProblem, disturbed: set[str]) -> bool:
+    if symptom.kind is HealthKind.LINK:  # its subject is the number and the other end
+        return not disturbed.isdisjoint((symptom.node, *symptom.subject.split()[1:]))
+    if symptom.subject or symptom.node:
+        return not disturbed.isdisjoint((symptom.subject, symptom.node))
+    return symptom.kind in _SUMMARIES
+
+
+def has_pacemaker_finished(evidence: Sequence[NodeEvidence], ring: Ring) -> bool:
+    """True if a diagnosis saw Pacemaker at work, and the monitor has since seen it idle."""
+    queried = next((node for node in evidence if node.pacemaker is not None), None)
+    state = ring.pacemaker
+    if queried is None or queried.pacemaker is None or state is None or state.taken_at <= queried.pacemaker.taken_at:
+        return False
+    if state.in_transition or ring.operations or any(node.unclean for node in state.nodes):
+        return False
+    if queried.pacemaker.in_transition:
+        return True
+    planned = queried.scheduler_output.actions if queried.scheduler_output else ()
+    if all(action.is_blocked for action in planned) or ring.cib is None or queried.scheduler_input is None:
+        return False
+    return ring.cib.version > queried.scheduler_input.version

@@ -1,0 +1,91 @@
+"""corosync or Pacemaker that keeps dying, or that a job keeps restarting."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.cluster.finding import Finding
+from corotui.diagnosis.doctor.diagnose import Assessment, diagnose
+from corotui.diagnosis.doctor.examine import examine
+from corotui.ssh.fanout import Shells
+from tests.support.recorded_evidence import CLUSTER, conf_of, no_sleep, recorded_nodes, remove_from_ring
+
+KILLED = "code=killed, status=9/KILL"
+TIMERS = "timer Id=apt-daily.timer\ntimer Unit=apt-daily.service\ntimer Unit=heal.service\ntimer Id=heal.timer"
+
+
+def restart(at: int, daemon: str = "corosync", status: str = "") -> list[str]:
+    """Return the lines of a run that ends at a time, and of the next start."""
+    unit = f"{daemon}.service"
+    end = f"{unit}: Main process exited, {status}" if status else f"Stopping {unit} - A daemon..."
+    return [f"{at} {unit} {end}", f"{at + 1} {unit} Started {unit} - A daemon."]
+
+
+def job(at: int, unit: str = "heal.service") -> str:
+    return f"job {at} {unit} Starting {unit} - A job..."
+
+
+async def assess(ages: list[int], lines_at, *, more: str = "", is_stopped: bool = False) -> Assessment:
+    """Diagnose a cluster in which node2 has logged `lines_at(time)` so many seconds ago."""
+    nodes = recorded_nodes()
+    first = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
+    now = round(first.nodes[1].now)
+    lines = [line for age in ages for line in lines_at(now - age)]
+    if is_stopped:
+        remove_from_ring(nodes, "node2")
+        nodes["node2"].stopped()
+    nodes["node2"].doctor["daemon-runs"] = (0, "\n".join((*lines, more)))
+    found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
+    return diagnose(found.case)
+
+
+def loops(assessment: Assessment) -> list[Finding]:
+    return [finding for finding in assessment.findings if finding.disturbs]
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+async def test_timer_is_the_cause_and_the_step_in_both_phases(is_stopped: bool) -> None:
+    found = await assess([20, 3], lambda at: [job(at), *restart(at)], more=TIMERS, is_stopped=is_stopped)
+    step = found.guidance
+    assert (step.finding, step.finding.code, step.finding.node) == (found.findings[0], "restarts", "node2")
+    assert not step.finding.certain, "only the times connect the job with the stops"
+    assert "heal.timer" in step.remedy.manual
+    assert not any(remedy.starts_daemon for finding in found.findings for remedy in finding.remedies)
+
+
+async def test_job_is_found_before_the_stop_of_pacemaker_that_delays_corosync() -> None:
+    def lines_at(at: int) -> list[str]:
+        stop, start = restart(at - 20, "pacemaker")
+        return [job(at - 20), stop, *restart(at), start.replace(str(at - 19), str(at + 2))]
+
+    [finding] = loops(await assess([130, 70, 10], lines_at))
+    assert (finding.code, "heal.service" in finding.remedies[0].manual) == ("restarts", True)
+
+
+async def test_cron_job_is_quoted_without_its_other_arguments() -> None:
+    cron = "- (root) CMD (TOKEN=hunter2 /usr/local/bin/heal --key hunter2)"
+    found = await assess([330, 30], lambda at: [f"job {at} {cron}", *restart(at, "pacemaker")])
+    [finding] = loops(found)
+    assert (finding.code, "/usr/local/bin/heal" in finding.what) == ("pacemaker-restarts", True)
+    assert "hunter2" not in repr(finding)
+
+
+@pytest.mark.parametrize(
+    ("ages", "status", "is_loop"),
+    [
+        ([25, 5], KILLED, True),
+        ([400, 5], KILLED, False),
+        ([700, 400, 5], KILLED, False),
+        ([905, 605, 305, 5], KILLED, True),
+        ([325, 305], KILLED, False),  # it has run for much longer since
+        ([25, 5], "code=exited, status=8/n/a", False),  # a failed start has a finding with its reason
+        ([25, 5], "", False),  # an operator
+        ([140, 95, 50, 5], "", True),
+    ],
+)
+async def test_loop_needs_a_quick_or_regular_repetition(ages: list[int], status: str, is_loop: bool) -> None:
+    assert bool(loops(await assess(ages, lambda at: restart(at, status=status)))) == is_loop
+
+
+async def test_job_that_precedes_only_one_stop_is_not_blamed() -> None:
+    assert not loops(await assess([25, 5], lambda at: [job(at, f"other{at}.service"), *restart(at)]))

@@ -1,0 +1,134 @@
+"""A resource that Pacemaker retries again and again is one fault, with one error and one step."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import Finding, Severity
+from corotui.diagnosis.doctor.checks.pacemaker import explained
+from corotui.diagnosis.doctor.validity import has_same_symptoms
+from corotui.monitor.health import HealthKind, HealthProblem
+from corotui.monitor.pacemaker_checks.attempts import last_attempts
+from corotui.monitor.pacemaker_checks.corrections import correction
+from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
+from corotui.monitor.pacemaker_checks.loops import loop_of
+from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.resource import PendingAction, Resource
+from corotui.stack.pacemaker.resource_config import AgentAction, ResourceConfig
+from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
+from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
+
+NOW = 1_800_000_000
+AGENT = "ocf:heartbeat:galera"
+HINT = "Unable to retrieve wsrep_cluster_status, verify check_user 'clustercheck' has permissions to view status"
+CONSEQUENCE = "local node <node1> is started, but not in primary mode. Unknown state."
+
+
+def results(text: str) -> tuple[LoggedResult, ...]:
+    """Return one result every 5 s until now. "!" marks a failure."""
+    words = text.split()
+    start = NOW - 5 * len(words)
+    return tuple(LoggedResult(start + 5 * n, word.rstrip("!"), word.endswith("!")) for n, word in enumerate(words))
+
+
+@pytest.mark.parametrize(
+    ("log", "count", "first"),
+    [
+        ("start promote monitor! demote stop start monitor promote! demote stop start promote!", 3, 2),
+        ("start! stop start! stop start!", 3, 0),
+        ("start monitor! stop start monitor! stop start monitor!", 3, 7),  # it has worked after each failure
+        ("start promote! stop start promote monitor monitor!", 1, 6),  # the promotion was repaired
+        ("start! stop start stop start!", 1, 4),
+        ("start! stop probe start!", 1, 3),  # a cleanup
+        ("promote! monitor! demote! stop start promote!", 2, 0),
+    ],
+)
+def test_results_are_divided_into_faults(log: str, count: int, first: int) -> None:
+    attempts = last_attempts(results(log))
+    assert (len(attempts.failures), attempts.first) == (count, results(log)[first])
+
+
+def test_lines_of_a_repaired_failure_end_with_its_recovery() -> None:
+    logged = results("promote! stop start promote monitor!")
+    assert last_attempts(logged).floor == logged[1].at
+
+
+def line(text: str) -> tuple[str, ...]:
+    return (f"2027-01-15T08:00:00+0000 node1 galera(db)[7]: ERROR: {text}",)
+
+
+def view_of(resource: Resource, log: str, *, last: str = CONSEQUENCE, pending: str = "") -> PacemakerView:
+    logged = results(log)
+    failed = [result for result in logged if result.has_failed]
+    failure = AgentAction("db", "node1", failed[-1].task, int(failed[-1].at), exit_code=1)
+    cib = Cib(
+        is_fencing_enabled=False,
+        resources={"db": ResourceConfig(agent=AGENT, parameters={"check_user": "clustercheck"})},
+        fail_counts={"db": {"node1": len(failed)}},
+        failures=(failure,),
+        pending=(AgentAction("db", "node1", pending, NOW - 1),) if pending else (),
+    )
+    state = Pacemaker(standing=PacemakerStatus.KNOWN, quorate=True, taken_at=NOW, resources=(resource,))
+    state = replace(state, nodes=(PacemakerNode("node1", online=True),))
+    host = PacemakerHost(resource_logs={"db": line(last)}, results={"db": logged}, first_logs={"db": line(HINT)})
+    return PacemakerView(state, cib, SchedulerOutput(), {"node1": host}, NOW)
+
+
+STOPPED = Resource("db", AGENT, is_clone=True, needs_promotion=True, lacks_instance=True)
+UNPROMOTED = replace(STOPPED, nodes=("node1",), lacks_instance=False)
+PROMOTED = replace(UNPROMOTED, promoted=("node1",))
+LOOP = "monitor! stop start promote! stop start promote!"
+
+
+def only_finding(view: PacemakerView) -> Finding:
+    [finding] = [finding for finding in explained(view, [], is_quorate=True) if finding.place == "db"]
+    return finding
+
+
+def test_finding_and_step_are_the_same_in_each_phase_and_keep_the_first_error() -> None:
+    phases = [
+        view_of(replace(PROMOTED, failed=True, failed_on=("node1",)), LOOP),
+        view_of(STOPPED, LOOP),
+        view_of(replace(UNPROMOTED, transitions={"node1": PendingAction.STARTING}), LOOP, pending="start"),
+        view_of(UNPROMOTED, LOOP),
+        view_of(replace(UNPROMOTED, transitions={"node1": PendingAction.PROMOTING}), LOOP, pending="promote"),
+    ]
+    [(code, what, remedies)] = {(item.code, item.what, item.remedies) for item in map(only_finding, phases)}
+    assert (code, HINT in what, remedies[0].is_automatic) == ("resource-failed", True, False)
+    assert correction(phases[0], STOPPED).parameters == ("check_user",)
+    loop = loop_of(phases[1], STOPPED)
+    assert (loop.count, loop.since) == (3, results(LOOP)[0].at)
+
+
+def test_later_error_with_a_reason_of_its_own_replaces_the_first() -> None:
+    finding = only_finding(view_of(STOPPED, LOOP, last="'rsync' not found in path"))
+    assert ("rsync" in finding.what, "clustercheck" in finding.what) == (True, False)
+
+
+def test_first_failure_is_not_a_loop() -> None:
+    assert loop_of(view_of(STOPPED, "start promote monitor!"), STOPPED) is None
+
+
+def test_successful_promotion_ends_the_loop() -> None:
+    finding = only_finding(view_of(PROMOTED, f"{LOOP} stop start promote"))
+    assert (finding.severity, finding.disturbs) == (Severity.INFO, ())
+
+
+def test_repaired_failure_on_another_node_does_not_decide_the_step() -> None:
+    view = view_of(PROMOTED, "monitor! stop start promote")
+    later = AgentAction("db", "node2", "start", NOW, exit_code=1)
+    view = replace(view, cib=replace(view.cib, failures=(*view.cib.failures, later)))
+    assert view.present_failures(PROMOTED) == [later]
+
+
+def test_diagnosis_of_a_loop_outlasts_only_its_own_symptoms() -> None:
+    loop = [Finding(Severity.ERROR, "resource-failed", "", disturbs=("db",), basis=SEEN)]
+    down = frozenset({HealthProblem(HealthKind.NO_PRIMARY, "db"), HealthProblem(HealthKind.PACEMAKER_ERROR)})
+    assert has_same_symptoms(down, frozenset(), loop)
+    assert not has_same_symptoms(down, frozenset(), [replace(loop[0], disturbs=())])
+    assert not has_same_symptoms(down, down | {HealthProblem(HealthKind.SERVICE_DOWN, "web")}, loop)
+    assert not has_same_symptoms(down, down | {HealthProblem(HealthKind.NO_QUORUM)}, loop)
