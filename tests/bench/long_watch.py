@@ -1,6 +1,6 @@
 """Measure the memory of the console and the exporter during a long series of faults, and the idle console's CPU time.
 
-python -m tests.bench.long_watch [--minutes N] [--nodes N] [--seed N]
+python -m tests.bench.long_watch [--minutes N] [--nodes N] [--seed N] [--pacemaker]
 
 Needs root, and starts its own practice cluster. Prints one JSON document for each fault, and a summary.
 """
@@ -10,26 +10,33 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import random
 import signal
 import socket
 import statistics
 import subprocess
 import sys
+import time
 import urllib.request
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
-from corotui import practice as practice_clusters
-from corotui.practice import PracticeCluster, Shape
+from corotui.practice import PracticeCluster
+from tests.support.cases.scenarios import Scenario, Stack
+from tests.support.cases.staging import staged_cluster
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.ring_faults import seeded_faults
-from tests.support.nodes.ring_setup import conf_text, form_ring
+from tests.support.sequences.scenarios import Step, faults_of
+from tests.support.sequences.staging import cause, repair
 from tests.support.terminal import Terminal
 
 _MINUTE = 60.0
 _SCRAPES = 4  # in a minute
+_FAULT_SECONDS = 25.0  # with Pacemaker; the repair takes most of the remaining minute
 
 
 def _megabytes(pid: int) -> float:
@@ -60,10 +67,33 @@ def _free_port() -> int:
         return server.getsockname()[1]
 
 
-def measure(practice: PracticeCluster, minutes: int, seed: int) -> dict[str, object]:
+def _cause_and_repair(step: Step, practice: PracticeCluster) -> None:
+    try:
+        cause(practice, step)
+        time.sleep(_FAULT_SECONDS)
+    finally:
+        repair(practice, Stack.FENCED)
+
+
+def _faults(cluster: Scenario, minutes: int) -> list[tuple[str, Callable[[PracticeCluster], None]]]:
+    """Return the name of each minute's fault, and a function that causes and ends it."""
+    if cluster.stack is Stack.PLAIN:
+        return [(fault.kind, fault.cause) for fault in seeded_faults(cluster.seed, minutes, list(cluster.names))]
+    chance = random.Random(cluster.seed)
+    steps = [Step(chance.choice(faults_of(cluster)).name, chance.choice(cluster.names)) for _ in range(minutes)]
+    return [(step.name, partial(_cause_and_repair, step)) for step in steps]
+
+
+def _growth(sizes: list[float]) -> dict[str, float]:
+    """Return the growth in the last hour, or in the whole of a shorter run. The slope depends less on one sample."""
+    hour = sizes[-61:]
+    slope = statistics.linear_regression(range(len(hour)), hour).slope
+    return {"mb_at_end": hour[-1], "mb_in_last_hour": round(hour[-1] - hour[0], 1), "mb_per_hour": round(60 * slope, 1)}
+
+
+def measure(practice: PracticeCluster, cluster: Scenario, minutes: int) -> dict[str, object]:
     address = f"127.0.0.1:{_free_port()}"
     directory = str(practice.directory)
-    sizes: dict[str, list[float]] = {"console": [], "exporter": []}
     with ExitStack() as stack:
         console = Terminal(directory)
         stack.callback(console.process.terminate)
@@ -75,43 +105,42 @@ def measure(practice: PracticeCluster, minutes: int, seed: int) -> dict[str, obj
         _wait(console, _MINUTE / 2)
         summary: dict[str, object] = {"idle_console_cores_before": _idle_share(console)}
         print(json.dumps(summary), flush=True)
-        for minute, fault in enumerate(seeded_faults(seed, minutes, [node.name for node in practice.nodes]), 1):
-            causing = pool.submit(fault.cause, practice)
+        pids = {"console": console.process.pid, "exporter": exporter.pid}
+        sizes = {name: [_megabytes(pid)] for name, pid in pids.items()}
+        for minute, (fault, cause_and_end) in enumerate(_faults(cluster, minutes), 1):
+            causing = pool.submit(cause_and_end, practice)
             for _ in range(_SCRAPES):
                 _wait(console, _MINUTE / _SCRAPES)
                 with urllib.request.urlopen(f"http://{address}/metrics", timeout=30) as response:
                     response.read()
-            causing.result()
-            sizes["console"].append(_megabytes(console.process.pid))
-            sizes["exporter"].append(_megabytes(exporter.pid))
-            print(json.dumps({"minute": minute, **{name: values[-1] for name, values in sizes.items()}}), flush=True)
+            while not causing.done():
+                _wait(console, 1.0)
+            progress: dict[str, object] = {"minute": minute, "fault": fault}
+            for name, pid in pids.items():
+                sizes[name].append(_megabytes(pid))
+                progress[name] = sizes[name][-1]
+            if error := causing.exception():  # one failed repair must not end a run of hours
+                progress["error"] = repr(error)
+            print(json.dumps(progress), flush=True)
         _wait(console, _MINUTE / 2)
         summary["idle_console_cores_after"] = _idle_share(console)
-    for name, values in sizes.items():
-        half = values[len(values) // 2 :]
-        slope = statistics.linear_regression(range(len(half)), half).slope
-        summary[name] = {"mb_at_half": half[0], "mb_at_end": half[-1], "mb_per_hour": round(60 * slope, 1)}
-    return summary
+    return summary | {name: _growth(values) for name, values in sizes.items()}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=int, default=120)
+    parser.add_argument("--minutes", type=int, default=240)
     parser.add_argument("--nodes", type=int, default=5)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--pacemaker", action="store_true", help="with fencing, and faults of daemons and resources")
     args = parser.parse_args()
     keep_compiled_code()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster is taken down
-    name = "long-watch"
-    try:
-        practice = practice_clusters.up(name, Shape(args.nodes, 2, installed=True))
-        conf = conf_text(practice).replace("\ttoken: 1000\n", "")
-        (practice.directory / "corosync.conf").write_text(conf)
-        form_ring(practice, conf)
+    stack = Stack.FENCED if args.pacemaker else Stack.PLAIN
+    cluster = Scenario(args.seed, args.nodes, 2, has_device=False, stack=stack)
+    with staged_cluster(cluster) as (practice, _):
         assert corotui("facts", practice.directory).returncode == 0  # the console of a new directory waits for a key
-        print(json.dumps(measure(practice, args.minutes, args.seed)))
-    finally:
-        practice_clusters.down(name)
+        print(json.dumps(measure(practice, cluster, args.minutes)))
 
 
 if __name__ == "__main__":

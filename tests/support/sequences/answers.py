@@ -57,6 +57,8 @@ class Advice:
 class Incident:
     start: float
     end: float
+    last_round: float
+    """The start of its latest failure, if it is a loop."""
     nodes: tuple[str, ...]
     trigger: Cause
     subject: str
@@ -152,6 +154,7 @@ def _incident(item: Document, is_selected: bool) -> Incident:
     return Incident(
         item["start"],
         item["end"],
+        item["loop"]["last"] if item.get("loop") else item["start"],
         tuple(item["nodes"]),
         Cause(trigger["kind"], (trigger["node"],) if trigger["node"] else ()),
         trigger["subject"],

@@ -75,7 +75,7 @@ _CATALOG = (
         "resource-loop",
         f"systemd-run --quiet --unit=reaper sh -c 'while :; do {_CRASH}; sleep 3; done'",
         Course.INTERMITTENT,
-        34.0,
+        38.0,
     ),
 )
 SEQUENCE_FAULTS = {fault.name: fault for fault in _CATALOG}

@@ -123,7 +123,7 @@ def _incidents_of(recorded: RecordedStep, incidents: Sequence[Incident]) -> list
             is_about = incident.subject == step.fault.resource
         else:
             is_about = step.node in incident.nodes and incident.trigger.code != "resource-failed"
-        if is_about and incident.end >= recorded.began:
+        if is_about and incident.last_round + TOLERANCE >= recorded.began:
             found.append(incident)
     return found
 
@@ -140,6 +140,20 @@ class _Moment:
     active: Sequence[RecordedStep]
     answers: Answers
     alone: Mapping[str, Observed]
+
+    @property
+    def _lasting(self) -> list[RecordedStep]:
+        """The faults that have not ended. A fencing ends some faults of a node."""
+        truth = self.active[-1].during.after
+        lasting = []
+        for recorded in self.active:
+            fault = recorded.step.fault
+            has_ended = fault.course is Course.OVER
+            if fault.course is Course.LASTING and fault.case.reach is Reach.NODE:
+                has_ended = truth.node(recorded.step.node).members == len(truth.nodes)
+            if not has_ended:
+                lasting.append(recorded)
+        return lasting
 
     # The same as alone, or vaguer
 
@@ -181,18 +195,12 @@ class _Moment:
         return is_observed(finding, snapshot.before) or is_observed(finding, snapshot.after)
 
     def _missing_problems(self) -> Iterator[str]:
-        """Silence is not a vaguer answer. A fencing ends some faults, at a moment that differs between runs."""
-        causes = self.answers.doctor.causes
-        snapshot = self.active[-1].during
-        for recorded in self.active:
-            fault = recorded.step.fault
-            reference = self.alone.get(fault.name)
-            is_problem = reference.answers.doctor.causes if reference else fault.course is not Course.OVER
-            is_over = fault.case.reach is Reach.NODE and fault.course is Course.LASTING
-            is_over = is_over and snapshot.after.node(recorded.step.node).members == len(snapshot.after.nodes)
-            has_vaguer = any(self._is_vaguer(cause) for cause in causes)
-            if is_problem and not is_over and not has_vaguer and not any(self._names(c, recorded) for c in causes):
-                yield f"the doctor has no problem for {fault.name}"
+        """Silence is not a vaguer answer."""
+        for recorded in self._lasting:
+            causes = [cause for cause in self.answers.doctor.causes if cause.code not in _OF_LOAD]
+            causes = [cause for cause in causes if _is_on_victim(cause, recorded)]
+            if not any(self._names(cause, recorded) or self._is_vaguer(cause) for cause in causes):
+                yield f"the doctor has no problem for {recorded.step.name}"
 
     def _different_step(self) -> Iterator[str]:
         advice = self.answers.advice
@@ -233,7 +241,7 @@ class _Moment:
         # The commands take seconds, in which the header can change. One of its texts must fit.
         of_headers = [list(self._differences_from_doctor("the header", view)) for view in answers.headers]
         yield from min(of_headers, key=len)
-        current = [item for recorded in self.active for item in _incidents_of(recorded, answers.incidents)]
+        current = [item for recorded in self._lasting for item in _incidents_of(recorded, answers.incidents)]
         selected = next((item for item in answers.incidents if item.is_selected), None)
         if answers.doctor.causes and current and selected not in current:
             yield f"why explains {selected and selected.cause}, which is not the present problem"
