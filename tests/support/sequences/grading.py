@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise
+from math import inf
 
 from tests.support.cases.faults import Reach
 from tests.support.cases.grading import is_observed
@@ -67,22 +68,18 @@ def observed_alone(sequences: Sequence[RecordedSequence]) -> References:
 
 
 def grade(sequence: RecordedSequence, alone: References) -> list[StepGrade]:
+    """The misses of `STAYS` go to the fault during which the incident began."""
     steps = sequence.steps
     answers = [answers_of(recorded.during) for recorded in steps]
-    repaired = [incidents_of(recorded.repaired) if recorded.repaired else None for recorded in steps]
+    changed = _changes_by_step(steps, answers)
     references = {name: found for (stack, name), found in alone.items() if stack == sequence.cluster.stack}
     grades = []
     for index, recorded in enumerate(steps):
-        active = steps[index - recorded.step.overlaps : index + 1]
+        active = steps[index - 1 : index + 1] if recorded.step.overlaps else (recorded,)
         moment = _Moment(active, answers[index], references)
-        last = index if recorded.repaired else index + 1
-        later = {f"step {other + 1}": answers[other].incidents for other in range(last + 1, len(steps))}
-        later |= {f"repair {other + 1}": repaired[other] for other in range(last + 1, len(steps)) if repaired[other]}
-        until = steps[last].began if last > index else float("inf")
-        ended = [item for item in repaired[last] if recorded.began <= item.start + TOLERANCE < until]
         misses = {
             Property.AS_ALONE: list(moment.differences()),
-            Property.STAYS: list(_changed_causes(ended, later)),
+            Property.STAYS: changed[index],
             Property.AGREE: list(moment.disagreements()),
         }
         notes = [f"not recorded: {query}" for query in answers[index].unrecorded]
@@ -104,14 +101,52 @@ def _bystanders_lost(sequence: RecordedSequence, active: Sequence[RecordedStep])
     return lost
 
 
-def _changed_causes(ended: Sequence[Incident], later: Mapping[str, Sequence[Incident]]) -> Iterator[str]:
+@dataclass(frozen=True)
+class _Report:
+    """One answer of `why`."""
+
+    title: str
+    incidents: Sequence[Incident]
+    has_all_logs: bool = True
+
+    def changes(self, earlier: Incident) -> bool:
+        if self.has_all_logs:  # a loop may absorb the incident, so it need not keep its own start
+            return earlier.cause not in self.causes_at(earlier.start)
+        # Without the log of a node that is off, the incident may be vaguer or missing.
+        for incident in self.incidents:
+            if abs(incident.start - earlier.start) < TOLERANCE and incident.nodes == earlier.nodes:
+                is_same_trigger = incident.trigger == earlier.trigger or incident.trigger.code in _NO_CAUSE
+                return not is_same_trigger or incident.diagnosis not in (earlier.diagnosis, None)
+        return False
+
+    def causes_at(self, at: float) -> list[str]:
+        return [incident.cause for incident in self.incidents if incident.covers(at)]
+
+
+def _changes_by_step(steps: Sequence[RecordedStep], answers: Sequence[Answers]) -> list[list[str]]:
+    """Compare the incidents of each step, as `why` gave them directly after the repair, with all its later answers."""
+    changes: list[list[str]] = []
+    reports: list[_Report] = []
+    ended: Sequence[Incident] = ()
+    later: Sequence[_Report] = ()
+    until = inf
+    for number in range(len(steps), 0, -1):
+        recorded = steps[number - 1]
+        if recorded.repaired:  # otherwise it has ended with the next step
+            ended, later = incidents_of(recorded.repaired), tuple(reports)
+            reports.insert(0, _Report(f"after step {number}", ended))
+        has_all_logs = all(node.boot for node in (*recorded.during.before.nodes, *recorded.during.after.nodes))
+        reports.insert(0, _Report(f"at step {number}", answers[number - 1].incidents, has_all_logs))
+        own = [incident for incident in ended if recorded.began <= incident.start + TOLERANCE < until]
+        changes.insert(0, list(_changed_causes(own, later)))
+        until = recorded.began
+    return changes
+
+
+def _changed_causes(ended: Sequence[Incident], later: Sequence[_Report]) -> Iterator[str]:
     for incident in ended:
-        for moment, incidents in later.items():
-            # A loop may absorb the incident, so it need not keep its own start.
-            covering = [item for item in incidents if item.start - TOLERANCE <= incident.start <= item.end + TOLERANCE]
-            if incident.cause not in [item.cause for item in covering]:
-                yield f"{incident.cause} has become {[item.cause for item in covering]} at {moment}"
-                break
+        if report := next((report for report in later if report.changes(incident)), None):
+            yield f"{incident.cause} has become {report.causes_at(incident.start)} {report.title}"
 
 
 def _incidents_of(recorded: RecordedStep, incidents: Sequence[Incident]) -> list[Incident]:
