@@ -8,15 +8,20 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cluster.extent import lasting
 from corotui.console.render.incidents import render_incident, timeline_heading
 from corotui.console.render.layout import RenderContext
+from corotui.diagnosis.incidents.evidence import Damage, DamageKind
+from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.selection import select
 from corotui.diagnosis.incidents.text import summary
+from corotui.monitor.expected import ExpectedRing
+from corotui.workflow.state import WorkflowState
 from tests.support import console_states as states
 from tests.support import incident_samples as samples
 from tests.support.console_scenes import with_incidents
 from tests.support.open_console import console
-from tests.support.states import NOW
+from tests.support.states import NAMES, NOW
 
 
 @pytest.mark.parametrize("width", [20, 40, 78, 158])
@@ -99,3 +104,30 @@ async def test_enter_shows_only_the_lines_of_the_selected_statement() -> None:
         await ui.press("enter")
         assert "Result of start operation for db" in ui.words
         assert "Operation 'reboot' [7]" not in ui.words
+
+
+def without_node3(*incidents: Incident) -> WorkflowState:
+    state = states.ring(healthy=False)
+    return replace(state, ring=replace(state.ring, expected=ExpectedRing(NAMES)), incidents=samples.report(*incidents))
+
+
+async def test_present_fault_without_an_incident_opens_the_list_and_enter_explains_a_row() -> None:
+    async with console(without_node3(samples.lost_token(16), samples.failed_stop())) as ui:
+        await ui.press("i")
+        assert ui.pane.incident is None
+        ui.pane.row_list.select(samples.lost_token(16))
+        await ui.press("enter")
+        assert ui.pane.incident == samples.lost_token(16)
+
+
+async def test_screen_opens_on_the_present_problem_whatever_was_shown_before() -> None:
+    absence = Damage(DamageKind.MEMBERSHIP, lasting(0.0, subjects=["node3"]))
+    present = replace(samples.lost_token(16), damage=(absence,))
+    state = without_node3(present, samples.failed_stop())
+    async with console(state) as ui:
+        await ui.press("i")
+        assert ui.pane.incident == present
+        await ui.press("greater_than_sign")
+        assert ui.pane.incident == samples.failed_stop()
+        await ui.press("escape", "i")
+        assert ui.pane.incident == present

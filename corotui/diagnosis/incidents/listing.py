@@ -44,18 +44,16 @@ class Listing:
 
 
 def list_incidents(selection: Selection, most: int, *, lists_planned: bool = False) -> Listing:
-    """Return at most `most` rows. The selected incident and those that have not ended get theirs first."""
+    """Return at most `most` rows. They go first to the selected incident, failed fencings, and what has not ended."""
     incidents = selection.report.incidents
 
-    def is_required(incident: Incident) -> bool:
-        return incident is selection.incident or selection.is_lasting(incident)
+    def claim(incident: Incident) -> tuple[bool, bool, bool]:
+        return incident is selection.incident, bool(unfenced_targets(incident)), selection.is_lasting(incident)
 
-    rows = [incident for incident in incidents if lists_planned or not incident.planned or is_required(incident)]
+    rows = [incident for incident in incidents if lists_planned or not incident.planned or any(claim(incident))]
     is_ranked = len(rows) > most
     if is_ranked:
-        rows = by_severity(rows)
-        kept = sorted(rows, key=lambda incident: (incident is not selection.incident, not is_required(incident)))
-        rows = by_severity(kept[:most])
+        rows = by_severity(sorted(by_severity(rows), key=claim, reverse=True)[:most])
     listed = set(map(id, rows))
     return Listing(rows, [incident for incident in incidents if id(incident) not in listed], is_ranked)
 
