@@ -9,8 +9,12 @@ import pytest
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.checks.pacemaker import explained
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.doctor.validity import has_same_symptoms
 from corotui.monitor.health import HealthKind, HealthProblem
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import NodeView
 from corotui.monitor.pacemaker_checks.attempts import last_attempts
 from corotui.monitor.pacemaker_checks.corrections import correction
 from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
@@ -132,3 +136,13 @@ def test_diagnosis_of_a_loop_outlasts_only_its_own_symptoms() -> None:
     assert not has_same_symptoms(down, frozenset(), [replace(loop[0], disturbs=())])
     assert not has_same_symptoms(down, down | {HealthProblem(HealthKind.SERVICE_DOWN, "web")}, loop)
     assert not has_same_symptoms(down, down | {HealthProblem(HealthKind.NO_QUORUM)}, loop)
+
+
+@pytest.mark.parametrize(("is_busy", "age", "is_over"), [(False, 5, True), (True, 5, False), (False, -5, False)])
+def test_wait_is_over_once_the_monitor_has_seen_pacemaker_idle(is_busy: bool, age: int, is_over: bool) -> None:
+    seen = view_of(replace(UNPROMOTED, transitions={"node1": PendingAction.STARTING}), "monitor!").state
+    later = seen if is_busy else replace(seen, resources=(UNPROMOTED,))
+    node = NodeEvidence("node1", NodeView("node1", reachable=True, taken_at=NOW), pacemaker=seen)
+    diagnosis = Diagnosis(NOW, frozenset(), evidence=(node,), guidance=Guidance(awaited="Pacemaker's actions"))
+    ring = replace(merge_views([node.view], None), pacemaker=replace(later, taken_at=NOW + age))
+    assert diagnosis.is_overtaken(ring) == is_over

@@ -14,6 +14,7 @@ from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.diagnosis.doctor.validity import has_pacemaker_finished, has_same_symptoms
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
@@ -160,7 +161,17 @@ class Diagnosis:
 
     def is_about(self, ring: Ring) -> bool:
         """True if the cluster has the symptoms with which the diagnosis began, and nothing contradicts it."""
-        return self.symptoms == symptoms_of(ring) and not self.has_missed_node(ring)
+        return has_same_symptoms(self.symptoms, symptoms_of(ring), self.findings) and not self.is_overtaken(ring)
+
+    @property
+    def has_loop(self) -> bool:
+        """True if a problem comes and goes, so that a moment without symptoms does not end it."""
+        return any(finding.disturbs for finding in self.findings)
+
+    def is_overtaken(self, ring: Ring) -> bool:
+        """True if a missing node has answered since, or if the step is to wait for actions that have finished."""
+        is_wait_over = bool(self.guidance.awaited) and has_pacemaker_finished(self.evidence, ring)
+        return is_wait_over or self.has_missed_node(ring)
 
     def has_missed_node(self, ring: Ring) -> bool:
         """True if a node that the diagnosis could not reach has answered the monitor since."""
@@ -179,7 +190,7 @@ class Diagnosis:
         """False for a preliminary result that would only take a known cause off the screen."""
         if self.is_complete or earlier is None or ring is None:
             return True
-        if earlier.is_complete and earlier.symptoms == self.symptoms:
+        if earlier.is_complete and has_same_symptoms(earlier.symptoms, self.symptoms, earlier.findings):
             return False
         return bool(self.lasting_causes(ring)) or not earlier.lasting_causes(ring)
 
