@@ -12,6 +12,7 @@ from corotui.diagnosis.doctor.checks.pacemaker import explained
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.doctor.validity import has_same_symptoms
+from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView
@@ -144,5 +145,5 @@ def test_wait_is_over_once_the_monitor_has_seen_pacemaker_idle(is_busy: bool, ag
     later = seen if is_busy else replace(seen, resources=(UNPROMOTED,))
     node = NodeEvidence("node1", NodeView("node1", reachable=True, taken_at=NOW), pacemaker=seen)
     diagnosis = Diagnosis(NOW, frozenset(), evidence=(node,), guidance=Guidance(awaited="Pacemaker's actions"))
-    ring = replace(merge_views([node.view], None), pacemaker=replace(later, taken_at=NOW + age))
+    ring = replace(merge_views([node.view], ExpectedRing(("node1",))), pacemaker=replace(later, taken_at=NOW + age))
     assert diagnosis.is_overtaken(ring) == is_over
