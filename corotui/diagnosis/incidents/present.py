@@ -30,6 +30,7 @@ class PresentProblem:
     """False if the cluster still works, as it does without one instance of a clone."""
     damage: tuple[Damage, ...] = ()
     """Empty if no incident can leave it behind, as for a link that is down."""
+    is_link: bool = False
 
 
 @dataclass(frozen=True, slots=True)

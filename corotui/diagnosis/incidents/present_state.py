@@ -70,6 +70,7 @@ def _problem(problem: HealthProblem, ring: Ring, now: float) -> PresentProblem:
         _URGENCY[state],
         is_fault=state in (HealthState.CRITICAL, HealthState.FAULTY),
         damage=tuple(_damage(problem, resources, ring, now)),
+        is_link=problem.kind is HealthKind.LINK,
     )
 
 

@@ -17,7 +17,7 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents.evidence import DamageKind
-from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, IncidentReport, TriggerKind
+from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, IncidentKind, IncidentReport, TriggerKind
 from corotui.diagnosis.incidents.present import Present, PresentProblem, incident_of, is_recurring, last_onset, onsets
 from corotui.diagnosis.incidents.severity import gravest, severity_of
 from corotui.stack.logs.past_times import PastPeriod
@@ -197,8 +197,11 @@ def _is_aftermath(incident: Incident, earlier: Incident) -> bool:
         return began - earlier.end <= DAY
     until = earlier.end
     if not severity.is_failure:
-        # A repair or a failback comes before everything is back in its place. That need not ever happen.
-        until = min(max([until, *(damage.extent.until for damage in earlier.damage)]), until + NEAR)
+        # A repair comes before all is back, and a failback before each resource is. Neither need ever happen.
+        is_move = incident.kind is IncidentKind.SERVICE_INTERRUPTED
+        may_move_back = is_move and not affected_resources(incident).isdisjoint(affected_resources(earlier))
+        damages = [damage for damage in earlier.damage if may_move_back or damage.kind is not DamageKind.INSTANCE]
+        until = min(max([until, *(damage.extent.until for damage in damages)]), until + NEAR)
     return belongs_to(moment(began, _subjects(incident)), lasting(last_onset(earlier), until, _subjects(earlier)))
 
 

@@ -8,6 +8,7 @@ from corotui.diagnosis.incidents.present import is_recurring, last_onset
 from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_at
 from corotui.diagnosis.incidents.severity import severity_of
 
+_NO_INCIDENT = "No incident was found for"
 _SEE_DOCTOR = "Run `corotui doctor` for the next step."
 
 
@@ -18,7 +19,7 @@ def lead_text(selection: Selection) -> str:
         return ""
     sentences = [f"Now: {present.summary}."]
     if selection.unexplained is not None:
-        sentences.append("No incident in the logs explains that.")
+        sentences.append(f"{_NO_INCIDENT} that.")
     elif selection.incident is not None:
         sentences.append(_standing_text(selection, selection.incident, present.at))
     if present.problems or selection.lasting:
@@ -29,7 +30,7 @@ def lead_text(selection: Selection) -> str:
 def console_lead_text(selection: Selection, now: float) -> str:
     """Like `lead_text`, below a header that shows the state."""
     if selection.unexplained is not None:
-        return f"No incident in the logs explains the present problem ({selection.unexplained.text}). {_SEE_DOCTOR}"
+        return f"{_NO_INCIDENT} the present problem ({selection.unexplained.text}). {_SEE_DOCTOR}"
     if selection.present is None or selection.incident is None:
         return ""
     standing = _standing_text(selection, selection.incident, now)
@@ -42,7 +43,7 @@ def saved_lead_text(selection: Selection) -> str:
     if present is None:
         return ""
     state = f"At {format_datetime(present.at)}, the cluster was {present.summary}."
-    return state if selection.unexplained is None else f"{state} No incident in the logs explains that."
+    return state if selection.unexplained is None else f"{state} {_NO_INCIDENT} that."
 
 
 def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
@@ -70,6 +71,8 @@ def leading_link(selection: Selection) -> LinkFailures | None:
     incident = selection.incident
     if latest is None or incident is None or selection.reason in (SelectedBy.REQUEST, SelectedBy.PRESENT):
         return None
+    if selection.unexplained is not None:
+        return latest if selection.unexplained.is_link else None
     if not any(severity_of(item).is_failure for item in selection.report.incidents):
         return latest
     return latest if selection.reason is SelectedBy.RECENCY and latest.last > incident.end else None
