@@ -13,8 +13,9 @@ from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
+from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.listing import counts_text, list_incidents, row_headlines
-from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident, IncidentReport
+from corotui.diagnosis.incidents.model import Downtime, FenceOutcome, Fencing, Incident, IncidentReport
 from corotui.diagnosis.incidents.presentation import (
     LINK_FAILURES,
     ROLE_LABELS,
@@ -32,7 +33,7 @@ from corotui.stack.logs.model import LogEvent
 _MAX_LINKS = 30
 _SCREEN = 22  # lines; a hint on stderr and the shell's prompt follow
 _MAX_SUMMARY = 14
-_MIN_SUMMARY = 8
+_MIN_SUMMARY = 11
 _WANTED_ROWS = 5
 _LABEL_WIDTH = 10
 
@@ -69,9 +70,13 @@ def _lead_and_notes(selection: Selection, question: Question) -> tuple[list[str]
     if (at := question.at) is not None:
         links.sort(key=lambda item: max(item.first - at.start, at.start - item.last))
     if (first := leading_link(selection)) is not None:
-        lead += [Prose(link_sentence(first).text), ""]
+        lead.append(Prose(link_sentence(first).text))
+        if selection.explained is not None:
+            lead.append("")
     elif links:
-        notes.append(Prose(link_sentence(links[0]).text))
+        # The diagnosis of an earlier link failure takes several lines, and answers another question.
+        is_earlier = at is None and selection.incident is not None and links[0].last < selection.incident.start
+        notes.append(Prose(link_failures_text(links[0]) if is_earlier else link_sentence(links[0]).text))
     if further := len(links[1:]):
         notes.append(f"-v lists the failures of {format_count(further, 'more link')}.")
     if incomplete := [logs.node for logs in report.nodes if logs.gaps or not logs.sources]:
@@ -85,7 +90,7 @@ def _lead(selection: Selection) -> list[str]:
 
 
 def _short_summary(incident: Incident, most: int) -> list[str]:
-    """Drop the last sentences of the longest sections until the summary fits. The cause and a failed fencing stay."""
+    """Drop the last sentences of the longest sections until the summary fits. The cause always stays."""
     sections = text.summary(incident)
     omitted = 0
     while len(list(_summary(sections))) + bool(omitted) > most:
@@ -100,7 +105,9 @@ def _short_summary(incident: Incident, most: int) -> list[str]:
 
 
 def _dispensable(sentences: Sequence[text.Sentence]) -> list[text.Sentence]:
-    """Return all sentences but the last about a failed fencing of each node."""
+    """Return the sentences of a section, except the first outage and the last failed fencing of each node."""
+    if sentences and isinstance(sentences[0].source, Downtime):
+        return list(sentences[1:])
     failures = {}
     for sentence in sentences:
         fencing = sentence.source
