@@ -13,7 +13,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.quorum import RESTARTS
-from corotui.diagnosis.doctor.checks.shared.standing import disturbed_by_node
+from corotui.diagnosis.doctor.checks.shared.repetition import GRACE, disturbed_by_node, is_overdue
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -24,7 +24,6 @@ PACEMAKER_RESTARTS = "pacemaker-restarts"
 _NAMES = {"corosync": "corosync", "pacemaker": "Pacemaker"}
 _LONGEST_PAUSE = 1000.0  # seconds between two ends of a loop; a job may run every quarter of an hour
 _SHORT_PAUSE = 60.0  # seconds within which a second crash is a loop
-_GRACE = 10.0  # seconds by which the next end may be late
 _JOB_DELAY = 5.0  # seconds from the start of a job until its command has reached systemd
 _FAILED_START = 30.0  # seconds within which an exit with an error is a failed start
 _COMPARED = 3  # the last stops for which the script reads the jobs
@@ -51,14 +50,14 @@ def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
         if series and (bool(end.status) != bool(series[0].status) or series[0].at - end.at > _allowed_pause(series)):
             break
         series.insert(0, end)
-    if len(series) < 2 or node.now - series[-1].at > 1.5 * max(_pauses(series[-_COMPARED:])) + _GRACE:
+    if len(series) < 2 or is_overdue([end.at for end in series], node.now):
         return []
     return series
 
 
 def _allowed_pause(series: Sequence[DaemonEnd]) -> float:
     """An end that is far outside the rhythm of the later ones belongs to an earlier fault."""
-    return min(_LONGEST_PAUSE, 3 * max(_pauses(series), default=_LONGEST_PAUSE) + _GRACE)
+    return min(_LONGEST_PAUSE, 3 * max(_pauses(series), default=_LONGEST_PAUSE) + GRACE)
 
 
 def _pauses(series: Sequence[DaemonEnd]) -> list[float]:

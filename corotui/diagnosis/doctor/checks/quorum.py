@@ -33,7 +33,7 @@ from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.checks.instability import departure_times
 from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
-from corotui.diagnosis.doctor.checks.shared.standing import disturbed_by_node
+from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node, is_overdue
 from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -281,7 +281,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
-        if len(recent) >= MANY_FAILURES and node.view.taken_at - max(times) < _RESTART_WINDOW:
+        if len(recent) >= MANY_FAILURES and not is_overdue(recent, node.view.taken_at):
             basis = SEEN
             if not node.view.running:  # a second sample shows whether the node returns
                 basis = inferred(f"Run `corotui status` in 10 s. It confirms the restarts if {name} is back.")

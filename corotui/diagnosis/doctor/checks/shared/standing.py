@@ -72,12 +72,3 @@ def _is_unknown_to_pmxcfs(context: DiagnosisContext, node: NodeEvidence) -> bool
     listed = {name for view in current for name in (*view.online, *view.offline)}
     others = {proxmox_name(other) for other in context.nodes if other is not node}
     return listed.isdisjoint(known_as) and listed <= others
-
-
-def disturbed_by_node(context: DiagnosisContext, node: str) -> tuple[str, ...]:
-    """Return a node and all services, each of which may move or lose an instance when the node leaves."""
-    names = [node]
-    for state in filter(None, (other.pacemaker for other in context.nodes)):
-        names += [service.name for service in state.services]
-        names += [resource.name for resource in state.resources]
-    return tuple(dict.fromkeys(names))
