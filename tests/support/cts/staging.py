@@ -59,7 +59,10 @@ journalctl -q --no-pager -o short-unix --cursor-file=/var/tmp/cts.cursor |
     grep -avE '^\\S+ \\S+ (sshd|sshd-session|sudo|\\(systemd\\)|systemd-logind|systemd\\[[0-9]{2,}\\])[:[]'
 """
 _CALM = 2.0  # seconds for which the controller must be idle
-_SETTLING = 240.0
+_SETTLING = 45.0
+# After a restart of its controller, a node's attributes can be missing from the CIB. Its standby then stays stopped.
+_REFRESH = "attrd_updater --refresh"
+_REPAIRS = (_REFRESH, _REFRESH, "service pacemaker stop; service corosync stop", _REFRESH, _REFRESH, "true")
 
 
 @contextmanager
@@ -116,6 +119,7 @@ class _Recorder:
         self._practice = practice
         self._shell = shell
         self._suite = suite
+        self._names = [node.name for node in practice.nodes]
         self._commands = ()
 
     def has_acted(self) -> bool:
@@ -155,17 +159,21 @@ class _Recorder:
 
     def _settle(self) -> str:
         """Start the stopped nodes, and wait until all resources run. Return the XML of `crm_mon`."""
-        deadline = time.monotonic() + _SETTLING
-        calm_since = time.monotonic()
-        while True:
-            status = self._query("crm_mon --output-as=xml --inactive")
-            if not self._is_idle(status):
-                self._suite.start([node.name for node in self._practice.nodes if not self._runs_pacemaker(node.name)])
-                calm_since = time.monotonic()
-            elif time.monotonic() - calm_since >= _CALM:
-                return status
-            assert time.monotonic() < deadline, f"The cluster did not settle: {status}"
-            time.sleep(1)
+        for repair in _REPAIRS:
+            deadline = time.monotonic() + _SETTLING
+            calm_since = time.monotonic()
+            while time.monotonic() < deadline:
+                status = self._query("crm_mon --output-as=xml --inactive")
+                if not self._is_idle(status):
+                    self._suite.start([node for node in self._names if not self._runs_pacemaker(node)])
+                    calm_since = time.monotonic()
+                elif time.monotonic() - calm_since >= _CALM:
+                    return status
+                time.sleep(1)
+            for node in self._names:
+                self._shell(node, repair, synchronous=False)
+            self._shell.wait()
+        raise AssertionError(f"The cluster did not settle:\n{self._query('crm_mon -1 --inactive')}")
 
     def _runs_pacemaker(self, node: str) -> bool:
         return self._shell(node, "test -L /run/systemd/units/invocation:pacemaker.service")[0] == 0
@@ -178,7 +186,7 @@ class _Recorder:
             return False
         found = ET.fromstring(status)
         online = found.findall("nodes/node[@online='true'][@pending='false'][@unclean='false']")
-        if len(online) != len(self._practice.nodes) or found.find("resources//resource[@role='Promoted']") is None:
+        if len(online) != len(self._names) or found.find("resources//resource[@role='Promoted']") is None:
             return False
         if found.find("resources//resource[@active='false']") is not None:
             return False
