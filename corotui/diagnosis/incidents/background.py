@@ -6,11 +6,15 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import takewhile
 from math import inf
 
+from corotui.cluster.extent import Extent, lasting
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact
 from corotui.diagnosis.incidents.advice import for_decision, with_known_cause
+from corotui.diagnosis.incidents.daemons import is_killed
+from corotui.diagnosis.incidents.episodes import QUIET
 from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import (
     Incident,
@@ -39,6 +43,7 @@ UNNOTICED = 120.0
 """Seconds for which a resource may be dead before its monitor runs."""
 ROUTINE_PERIOD = 3600.0
 """Seconds before a wait in which an error shows that its message is routine."""
+_BEGINNINGS = ("start", "promote")
 _LONGEST_ACTION = 1800.0
 _DECISION = 3.0  # seconds from an update of the CIB to the scheduler's decision
 _DAMPENING = 30.0  # seconds from the change of an attribute until it is written to the CIB
@@ -55,31 +60,57 @@ _SIGNAL = regex(r"code=killed|signal (?:\d|SIG)")
 _KILL_COMMANDS = ("kill", "pkill", "killall")
 
 
-def failure_period(index: EventIndex, trigger: Trigger) -> tuple[float, float]:
-    """Return the period in which the errors that explain a failed operation were logged."""
-    since = trigger.at - max(UNNOTICED, waited_seconds(trigger.evidence[-1]))
-    for event in index.find(
-        (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT), trigger.at - _LONGEST_ACTION, trigger.at
-    ):
-        if (event.resource, event.target) != (trigger.subject, trigger.node):
-            continue
-        if event.kind is LogKind.OPERATION_STARTED and event.action == trigger.action:
+def _failure_extent(index: EventIndex, failure: LogEvent) -> Extent:
+    """Return the extent of the errors that explain a failed operation.
+
+    It begins with the operation, or else with the last success, which shows that all earlier errors were overcome.
+    """
+    since = failure.at - max(UNNOTICED, waited_seconds(failure))
+    for event in _earlier_operations(index, failure):
+        if event.kind is LogKind.OPERATION_STARTED and event.action == failure.action:
             since = event.at
-        elif event.ok and event.action == "start":
+        elif event.ok and event.action in _BEGINNINGS:
             since = max(since, event.at)
-    return since, trigger.at + 1
+    return lasting(since, failure.at + 1, [failure.resource])
 
 
-def logged_errors(index: EventIndex, trigger: Trigger) -> list[LastError]:
-    """Return what the agent logged and printed in a failed operation, the most severe first."""
-    if trigger.kind not in RESOURCE_TRIGGERS:
+def _earlier_operations(index: EventIndex, failure: LogEvent) -> list[LogEvent]:
+    kinds = (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT)
+    events = index.find(kinds, failure.at - _LONGEST_ACTION, failure.at)
+    own = [event for event in events if (event.resource, event.target) == (failure.resource, failure.target)]
+    return list(takewhile(lambda event: event is not failure, own))
+
+
+def _explained_failures(incident: Incident) -> list[LogEvent]:
+    """Return the trigger's failure, and the first failed retry. A monitor often finds only that a resource is gone."""
+    trigger = incident.trigger
+    failure = trigger.evidence[-1]
+    if trigger.kind is TriggerKind.STOP_FAILED or trigger.action in _BEGINNINGS:
+        return [failure]
+    succeeded = set()
+    for entry in incident.timeline:
+        event = entry.event
+        if event.resource != trigger.subject or event.at <= failure.at or event.action not in _BEGINNINGS:
+            continue
+        if event.ok:
+            succeeded.add(event.action)
+        elif event.ok is False and event.action not in succeeded:
+            return [failure, event]
+    return [failure]
+
+
+def logged_errors(index: EventIndex, incident: Incident) -> list[LastError]:
+    """Return what the agent logged and printed in the failed operations, the most severe first."""
+    if incident.trigger.kind not in RESOURCE_TRIGGERS:
         return []
-    since, until = failure_period(index, trigger)
     events: dict[Quote, LogEvent] = {}
-    for event in index.find((LogKind.AGENT_OUTPUT, LogKind.AGENT_ERROR), since, until, trigger.node):
-        if event.resource == trigger.subject and event.action in ("", trigger.action):
-            level = "ERROR: " if event.kind is LogKind.AGENT_ERROR else ""
-            events |= dict.fromkeys(output_quotes(f"{level}{event.detail}"), event)
+    for failure in _explained_failures(incident):
+        extent = _failure_extent(index, failure)
+        kinds = (LogKind.AGENT_OUTPUT, LogKind.AGENT_ERROR)
+        for event in index.find(kinds, extent.since, extent.until, failure.target):
+            if event.resource == incident.trigger.subject and event.action in ("", failure.action):
+                level = "ERROR: " if event.kind is LogKind.AGENT_ERROR else ""
+                events |= dict.fromkeys(output_quotes(f"{level}{event.detail}"), event)
     return [_error(quote, events[quote]) for quote in ranked(events)]
 
 
@@ -107,22 +138,41 @@ def failed_daemon(incident: Incident) -> str:
 
 def has_errors(incident: Incident) -> bool:
     """True if a program may have logged why the incident began."""
+    if incident.trigger.kind is TriggerKind.DAEMON_DIED and is_killed(incident.trigger.evidence[-1]):
+        return False  # SIGKILL comes from outside, and the errors around it are its effects
     return incident.trigger.kind in RESOURCE_TRIGGERS or (bool(failed_daemon(incident)) and not incident.planned)
 
 
 def error_period(index: EventIndex, incident: Incident) -> tuple[float, float]:
     """Return the period in which to search for errors, by the clock of the trigger's node."""
     trigger = incident.trigger
-    since, until = failure_period(index, trigger)
-    if failed_daemon(incident):
-        own = [entry.event for entry in incident.timeline if entry.event.node == trigger.node]
-        ends = [event.at for event in own if event.kind in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED)]
-        since = trigger.at - _LEAD
-        until = max([trigger.at, *ends[:1]]) + 2
+    since, until = _daemon_period(index, incident) if failed_daemon(incident) else _resource_period(index, incident)
     for reboot in index.reboots_between(trigger.at, until + 2, trigger.node):
         until = min(until, max(trigger.at, reboot.at - 1) - 1)  # what the next boot logs explains nothing
     offset = index.clocks.at(trigger.node, trigger.at)
-    return since + offset - 1, until + offset + 1
+    return since + offset, until + offset + 1
+
+
+def _daemon_period(index: EventIndex, incident: Incident) -> tuple[float, float]:
+    trigger = incident.trigger
+    own = [entry.event for entry in incident.timeline if entry.event.node == trigger.node]
+    ends = [event.at for event in own if event.kind in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED)]
+    since = trigger.at - _LEAD
+    # The other daemons log errors about every subdaemon that ends.
+    for earlier in index.find((LogKind.DAEMON_DIED,), since - QUIET, incident.start - 1, trigger.node):
+        since = min(earlier.at + QUIET, trigger.at)
+    return since - 1, max([trigger.at, *ends[:1]]) + 2
+
+
+def _resource_period(index: EventIndex, incident: Incident) -> tuple[float, float]:
+    first, *retries = _explained_failures(incident)
+    extent = _failure_extent(index, first)
+    since = extent.since - 1  # the times in log files are rounded
+    for event in _earlier_operations(index, first):
+        if index.is_new_failure(event) and event.at < incident.start:
+            since = max(since, min(event.at + 1, first.at - 1))
+    own = [retry.at + 1 for retry in retries if retry.target == first.target]
+    return since, max([extent.until, *own])
 
 
 def waiting_periods(index: EventIndex, incident: Incident) -> dict[str, tuple[float, float]]:
@@ -236,7 +286,9 @@ def _symptom(
         names = (daemon, *_LIBRARIES.get(daemon, ())) if trigger.kind is TriggerKind.PACKAGE or has_failed else ()
         worked_at = -inf if errors else trigger.at - UNNOTICED
         depends_on_files = bool(errors) or incident.has_failed_to_restart
-        return replace(symptom, names=names, worked_at=worked_at, depends_on_files=depends_on_files)
+        return replace(
+            symptom, names=names, worked_at=worked_at, depends_on_files=depends_on_files, is_refuted_by_start=has_failed
+        )
     return replace(symptom, names=(trigger.subject,), errors=(), worked_at=trigger.at - UNNOTICED)
 
 
@@ -248,7 +300,7 @@ def _resource_symptom(index: EventIndex, trigger: Trigger, symptom: ObservedSymp
         return replace(symptom, worked_at=max(starts, default=-inf))
     # A start before the beginning of the log may have succeeded after any earlier change.
     logged_since, _ = index.span(trigger.node) or (trigger.at, trigger.at)
-    began, _ = failure_period(index, trigger)
+    began = _failure_extent(index, trigger.evidence[-1]).since
     if trigger.kind is TriggerKind.STOP_FAILED:
         return replace(symptom, worked_at=began - 2 * _DECISION)  # the request for the stop precedes it
     killers = _KILL_COMMANDS if any(map(_SIGNAL.search, symptom.errors)) else ()

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from corotui.diagnosis.incidents.episodes import CLUSTER_UNITS
 from corotui.diagnosis.incidents.index import CONTROLLERS, TIME, EventIndex
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
+from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent

@@ -9,7 +9,9 @@ from operator import attrgetter
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt
-from corotui.diagnosis.incidents.analysis import analyse_index
+from corotui.diagnosis.incidents.analysis import find_rounds
+from corotui.diagnosis.incidents.changes import find_changes
+from corotui.diagnosis.incidents.division import find_episodes
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.fix_notes import fix_time, noted_fix
 from corotui.diagnosis.incidents.index import EventIndex
@@ -21,7 +23,6 @@ from corotui.diagnosis.incidents.model import (
     FenceOutcome,
     Fencing,
     Incident,
-    IncidentReport,
     TriggerKind,
 )
 from corotui.monitor.events.from_logs import FencedDeparture, LoggedEvents
@@ -44,9 +45,8 @@ _METHOD_CAUSES = {
 def logged_events(logs: LogSet, since: float, *, ahead: float = 0.0) -> LoggedEvents:
     """Return the events since a time. `ahead` is how many seconds the nodes' clocks are ahead of this machine's."""
     index = EventIndex(logs)
-    report = analyse_index(index, None)
-    incidents = report.incidents
-    found = (*_fencings(incidents), *_reboots(index), *_recoveries(index, incidents), *_fixes(report))
+    incidents = find_rounds(index, find_episodes(index), find_changes(index))
+    found = (*_fencings(incidents), *_reboots(index), *_recoveries(index, incidents), *_fixes(index))
     shifted = (replace(event, at=event.at - ahead, source=EventSource.JOURNAL) for event in found)
     return LoggedEvents(
         tuple(sorted((event for event in shifted if event.at >= since), key=attrgetter("at"))),
@@ -63,17 +63,19 @@ def fenced_departures(incidents: Sequence[Incident], *, ahead: float = 0.0) -> I
             trigger.kind in (TriggerKind.DAEMON_DIED, TriggerKind.OUT_OF_MEMORY) and trigger.subject == "corosync"
         )
         has_ended = has_ended or (trigger.kind, trigger.action) == (TriggerKind.FAILOVER_TEST, "kill-corosync")
-        losses = (entry.at for entry in incident.timeline if entry.event.left or entry.event.kind is LogKind.TOKEN_LOST)
-        lost_at = min(losses, default=inf)
+        losses = [entry.at for entry in incident.timeline if entry.event.left or entry.event.kind is LogKind.TOKEN_LOST]
+        rounds = (incident.start, *incident.loop.times) if incident.loop else (incident.start,)
         for fencing in incident.fencings:
             if fencing.outcome in (FenceOutcome.FAILED, FenceOutcome.ABANDONED):
                 continue
             if has_ended and trigger.node == fencing.target:
                 continue
+            round_start = max((at for at in rounds if at <= _began(fencing)), default=incident.start)
+            lost_at = min((at for at in losses if at >= round_start or not incident.loop), default=inf)
             cause = EventCause.FENCED if _began(fencing) < lost_at else EventCause.NO_LEAVE_MESSAGE
             start = min(_began(fencing), lost_at, fencing.at) - _CLOCK_ERROR
             if cause is EventCause.NO_LEAVE_MESSAGE:
-                start = min(start, incident.start - _CLOCK_ERROR)
+                start = min(start, round_start - _CLOCK_ERROR)
             yield FencedDeparture(fencing.target, start - ahead, fencing.at + _LONGEST_DETECTION - ahead, cause)
 
 
@@ -134,9 +136,9 @@ def _recoveries(index: EventIndex, incidents: Sequence[Incident]) -> list[RingEv
     return list(events.values())
 
 
-def _fixes(report: IncidentReport) -> Iterator[RingEvent]:
+def _fixes(index: EventIndex) -> Iterator[RingEvent]:
     seen_at: dict[str, float] = {}
-    for note in report.fix_notes:
+    for note in index.find((LogKind.COROTUI_FIX,)):
         title = f"Fix: {noted_fix(note)}"
         if note.at - seen_at.get(title, -inf) > SAME_EVENT:  # every node has a copy
             fields = EventFields(title=title, operator=note.user or None, code=note.action)

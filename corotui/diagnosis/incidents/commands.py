@@ -8,9 +8,12 @@ from math import inf
 
 from corotui.diagnosis.incidents.changes import corotui_change
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import Episode, Signal
+from corotui.diagnosis.incidents.daemons import ended_daemon
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Confidence, SchedulerDecision, Trigger, TriggerKind
+from corotui.diagnosis.incidents.signals import Signal
+from corotui.diagnosis.incidents.stops import STARTED
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
@@ -30,12 +33,13 @@ _DAEMON_PACKAGES = {
     "pacemaker": re.compile(rf"{_COROSYNC_PACKAGES}|pacemaker(?:-libs)?|lib(?:pacemaker|crm)[\w.+-]*"),
 }
 """The packages whose change can stop each daemon. Others, such as corosync-qdevice, have their own daemons or none."""
-_STARTED = {"corosync": LogKind.COROSYNC_STARTED, "pacemaker": LogKind.PACEMAKER_STARTED}
 _INSTALLATION = 300.0  # seconds from unpacking a package until its scripts restart the daemon
 _FENCE = regex(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
 _RESOURCE = regex(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
 _ERROR_TO_STOP = 10.0  # seconds from a fatal error until Pacemaker has stopped itself and corosync
-_LONGEST_RESTART = 600.0  # seconds; after that, a stop and a start are separate
+_PROMPT_RESTART = 30.0  # seconds; after that, a stop and a start are separate
+_LONGEST_RESTART = 600.0  # the same if a command has asked for a restart
+_DAEMON = regex(r"\b(?:corosync|pacemakerd|pacemaker-[a-z]+)\b")
 _KILL = regex(r"\b(?:p?kill|killall)\b")
 _KILL_NODE = regex(r"cfgtool .*-k|dlm_tool .*kick")
 _NETWORK = regex(r"\b(?:iptables|nft|ip|ifdown|ifreload) |\b(?:networking|network|NetworkManager|firewalld)\b")
@@ -49,6 +53,10 @@ def _latest(index: EventIndex, pattern: re.Pattern[str], at: float, seconds: flo
 def is_unit_stop(command: str) -> bool:
     """True for a command that stops or restarts a service behind Pacemaker's back."""
     return _UNIT_STOP.search(command) is not None
+
+
+def is_kill(command: str) -> bool:
+    return _KILL.search(command) is not None
 
 
 def is_mere_stop(command: str) -> bool:
@@ -94,7 +102,13 @@ def kill_command(index: EventIndex, death: LogEvent) -> LogEvent | None:
     """Return the command that may have ended a daemon."""
     if death.kind is LogKind.COROSYNC_KILLED:
         return _latest(index, _KILL_NODE, death.at, 5)
-    return _latest(index, _KILL, death.at, 3, death.node)
+    for command in reversed(index.find((LogKind.SUDO_COMMAND,), death.at - 3, death.at + 1, death.node)):
+        named = _DAEMON.findall(command.detail)
+        # `pkill` matches the first 15 characters of a name.
+        is_aimed = not named or any(name.startswith(ended_daemon(death)[:15]) for name in named)
+        if is_aimed and is_kill(command.detail):
+            return command
+    return None
 
 
 def network_command(index: EventIndex, at: float) -> LogEvent | None:
@@ -118,7 +132,9 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     else:
         has_corosync = any(event.kind is LogKind.COROSYNC_STOPPING or "corosync" in event.unit for event in stops)
         subject = "corosync" if has_corosync else "pacemaker"
-        action = "restart" if _is_restart(index, episode, first, subject, command) else "stop"
+        lines = sorted((first, *episode.of(Signal.STOP)), key=index.order)
+        is_restart = all(_is_restart(index, lines, other, subject, command) for other in _stopped_nodes(lines))
+        action = "restart" if is_restart else "stop"
     if command is None:
         return _by_package(index, first, subject, action) or _without_command(index, stops or [first], subject, action)
     return Trigger(
@@ -134,16 +150,30 @@ def orderly_stop(index: EventIndex, episode: Episode, first: LogEvent) -> Trigge
     )
 
 
-def _is_restart(index: EventIndex, episode: Episode, first: LogEvent, daemon: str, command: LogEvent | None) -> bool:
-    """True if the daemon has started again on all stopped nodes, and not only after corotui's change had ended."""
-    last_stops = {event.node: event.at for event in (first, *episode.of(Signal.STOP))}
-    for node, stopped_at in last_stops.items():
-        if not index.find((_STARTED[daemon],), first.at, stopped_at + _LONGEST_RESTART, node):
-            return False
-    if command is None or command.kind is not LogKind.COROTUI_CHANGE:
-        return True
-    start = index.find((_STARTED[daemon],), first.at, node=first.node)[0]
-    return corotui_change(index, first.node, start.at) == command
+def restarted_nodes(index: EventIndex, episode: Episode, trigger: Trigger) -> tuple[str, ...]:
+    """Return the nodes on which the daemon of an orderly stop was started again as a part of the same action."""
+    if trigger.kind not in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) or trigger.subject not in STARTED:
+        return ()
+    command = trigger.evidence[0] if trigger.user else None
+    stops = episode.of(Signal.STOP)
+    return tuple(node for node in _stopped_nodes(stops) if _is_restart(index, stops, node, trigger.subject, command))
+
+
+def _stopped_nodes(stops: Sequence[LogEvent]) -> list[str]:
+    return list(dict.fromkeys(stop.node for stop in stops))
+
+
+def _is_restart(index: EventIndex, stops: Sequence[LogEvent], node: str, daemon: str, command: LogEvent | None) -> bool:
+    """True if a daemon has started again promptly, or because the command or corotui's change asked for it."""
+    own = [stop for stop in stops if stop.node == node]
+    start = next(index.following(STARTED[daemon], own[0].at, node), None)
+    if start is None:
+        return False
+    if command is None or is_mere_stop(command.detail):
+        return start.at - own[-1].at <= _PROMPT_RESTART
+    if command.kind is LogKind.COROTUI_CHANGE and node == command.node:
+        return corotui_change(index, node, start.at) == command and start.at - own[-1].at <= _LONGEST_RESTART
+    return start.at - own[-1].at <= _LONGEST_RESTART
 
 
 def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -> Trigger | None:
@@ -152,7 +182,7 @@ def _by_package(index: EventIndex, first: LogEvent, subject: str, action: str) -
         return None
     # If the daemon has started since a package changed, the scripts of that package have finished.
     since = first.at - _INSTALLATION
-    for start in index.find((_STARTED[subject],), since, first.at, first.node):
+    for start in index.find((STARTED[subject],), since, first.at, first.node):
         since = start.at
     changed = index.find((LogKind.PACKAGE_CHANGED,), since, first.at + 5, first.node)
     packages = [package for package in changed if _DAEMON_PACKAGES[subject].fullmatch(package.unit)]

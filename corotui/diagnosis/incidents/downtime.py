@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import pairwise
 from math import inf
 
+from corotui.cluster.extent import belongs_to, lasting
 from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex
@@ -82,17 +83,11 @@ def _ran_there_too(index: EventIndex, outage: TrackedOutage, node: str, proven: 
 def _removal(index: EventIndex, outage: TrackedOutage) -> LogEvent | None:
     """Return the line which shows that the resource was deleted before it started again."""
     until = min(outage.attempt.at if outage.attempt else inf, outage.contradicted_at)
-    for event in index.find((LogKind.RESOURCE_REMOVED, LogKind.CIB_CHANGED), outage.noticed - _ONE_STEP, until):
-        is_removal = event.kind is LogKind.RESOURCE_REMOVED or event.detail == f"removed primitive {event.resource}"
-        # A resource that joins a group is removed and added in one update.
-        if is_removal and event.resource == outage.resource and until - event.at > _ONE_REACTION:
-            return None if _is_added_again(index, event) else event
+    for extent, event in index.removals.get(outage.resource, ()):
+        is_brief = until - max(event.at, outage.noticed) <= _ONE_REACTION
+        if belongs_to(lasting(outage.noticed, until), extent) and not is_brief:
+            return event
     return None
-
-
-def _is_added_again(index: EventIndex, removal: LogEvent) -> bool:
-    changes = index.find((LogKind.CIB_CHANGED,), removal.at - _ONE_STEP, removal.at + _ONE_STEP)
-    return any(item.resource == removal.resource and item.detail.startswith("added primitive ") for item in changes)
 
 
 def _recovered(downtime: Downtime, outage: TrackedOutage, attempt: LogEvent, proven: float) -> Downtime:

@@ -7,9 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Episode, Signal, fence_target
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex, Reboot
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing
+from corotui.diagnosis.incidents.signals import DECISION_KINDS, Signal, fence_target
 from corotui.stack.logs.assemble import UNNAMED_NODE
 from corotui.stack.logs.fence_history import HISTORY_PROGRAM
 from corotui.stack.logs.kinds import LogKind

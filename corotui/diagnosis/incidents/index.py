@@ -11,9 +11,11 @@ from math import inf
 from operator import attrgetter
 
 from corotui.classes import dataclass
+from corotui.cluster.extent import Extent
 from corotui.diagnosis.incidents.clocks import ClockOffsets
 from corotui.diagnosis.incidents.coverage import MANAGER_PROGRAMS, LogCoverage
 from corotui.diagnosis.incidents.names import NodeNames
+from corotui.diagnosis.incidents.removals import REMOVAL_KINDS, removals
 from corotui.diagnosis.incidents.resources import new_failures, resource_types
 from corotui.diagnosis.incidents.transitions import first_transitions
 from corotui.monitor.stability.disturbances import token_losses
@@ -126,8 +128,13 @@ class EventIndex:
 
     def has_settled(self, after: float, before: float) -> bool:
         """True if Pacemaker calculated a transition and became idle between two times."""
+        return self.settled_at(after) < before
+
+    def settled_at(self, after: float) -> float:
+        """Return when Pacemaker had calculated a transition after a time and became idle, or infinity."""
         transition = next(self.following(LogKind.TRANSITION, after), None)
-        return transition is not None and self.was_idle(transition.at, before)
+        idle = None if transition is None else next(self.following(LogKind.CLUSTER_IDLE, transition.at + 1e-6), None)
+        return inf if idle is None else idle.at
 
     def was_idle(self, after: float, before: float) -> bool:
         return bool(self.find((LogKind.CLUSTER_IDLE,), after + 1e-6, before - 1e-6))
@@ -178,6 +185,11 @@ class EventIndex:
             if reboot.last_line is not None and reboot.last_line < boot.at:
                 down.add(reboot.node)
         return self.knows_all_nodes and len(down) > 1 and down >= set(self.nodes)
+
+    @cached_property
+    def removals(self) -> dict[str, list[tuple[Extent, LogEvent]]]:
+        """For each resource, the periods in which it was deleted, each with the first line that shows it."""
+        return removals(self.find(REMOVAL_KINDS))
 
     @cached_property
     def ring_lines(self) -> RingLines:

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import DECISION_KINDS, Signal, left_and_rejoined
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.index import Reboot
 from corotui.diagnosis.incidents.loss import LOOKBACK, Loss
+from corotui.diagnosis.incidents.memberships import left_and_rejoined
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
+from corotui.diagnosis.incidents.signals import DECISION_KINDS, Signal
 from corotui.monitor.stability.model import outlasts_pause
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind

@@ -15,6 +15,7 @@ from corotui.stack.logs.model import LogEvent, LogGap, NodeLogs
 
 _SECTION_KEYS = {
     "Cause": "trigger",
+    "Repeated": "loop",
     "Error": "errors",
     "Machine": "activity",
     "Fencing": "fencings",
@@ -73,6 +74,7 @@ def schema_definitions() -> dict[str, Any]:
     _add(incident, summary={"type": "object", "additionalProperties": sentences})
     for key in ("timeline", "changes", "decisions", "sides", *_SECTION_KEYS.values()):
         schema = incident["properties"][key]
+        schema = schema.get("anyOf", [schema])[0]
         _add(schema.get("items", schema), text={"type": "string"})
     link_failures = _with_references(json_schema(LinkFailures), event)
     _add(link_failures, text={"type": "string"})

@@ -8,10 +8,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
-from corotui.diagnosis.incidents.episodes import Episode, Signal
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.failover_tests import link_announcement
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import LinkFailures
+from corotui.diagnosis.incidents.signals import Signal
 from corotui.monitor.stability.disturbances import link_failures
 from corotui.monitor.stability.flapping import by_common_end, common_ends
 from corotui.monitor.stability.model import Disturbance

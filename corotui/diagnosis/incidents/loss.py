@@ -9,11 +9,13 @@ from math import inf
 
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import Episode, Signal, keeps_quorum, left_and_rejoined
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.evidence import Silence
 from corotui.diagnosis.incidents.index import EventIndex, Reboot
+from corotui.diagnosis.incidents.memberships import keeps_quorum, left_and_rejoined
 from corotui.diagnosis.incidents.model import Confidence, Fencing, Trigger, TriggerKind
 from corotui.diagnosis.incidents.names import is_lost_peer
+from corotui.diagnosis.incidents.signals import Signal
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -134,7 +136,7 @@ class Loss:
     def is_for_lost_node(self, fencing: LogEvent) -> bool:
         """True if the target left the membership, or is a remote node whose connection resource failed."""
         is_lost = is_lost_peer(fencing) or fencing.kind is LogKind.PVE_FENCE_DECIDED
-        return is_lost or fencing.target in self.episode.failed_resources
+        return is_lost or fencing.target in self.episode.failed_on
 
     def is_peer_lost(self) -> bool:
         """True if Pacemaker's log alone shows that a node was lost."""

@@ -559,6 +559,8 @@ class Incident:
     """What the doctor found at the time. It outranks what the logs suggest."""
     loop: Loop | None = None
     """Set if the fault has kept recurring. The trigger and the changes are then those of the first round."""
+    restarted: tuple[str, ...] = ()
+    """After an orderly stop of a daemon, the nodes on which it was promptly started again."""
     damage: tuple[Damage, ...] = field(default=(), compare=False, repr=False, metadata=NOT_STORED)
     """What it has broken, and until when."""
 
@@ -597,8 +599,9 @@ class Incident:
 
     @property
     def has_rejoined(self) -> bool:
-        """True if a node has joined the membership after the result."""
-        return any(entry.event.joined and entry.at > self.result_at for entry in self.timeline)
+        """True if a node has joined the membership after the result, and after the last round of a loop."""
+        since = self.result_at if self.loop is None else max(self.result_at, self.loop.last)
+        return any(entry.event.joined and entry.at > since for entry in self.timeline)
 
     @property
     def has_failed_to_restart(self) -> bool:

@@ -56,7 +56,7 @@ def episode_failures(
     if trigger.kind not in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE):
         nodes += [node for node in lost_nodes if node not in resets]
     last_lines = {reboot.node: reboot.last_line for reboot in reversed(episode.reboots)}
-    failed = frozenset({*episode.failed_resources, trigger.subject})
+    failed = frozenset({*episode.failed_on, trigger.subject})
     for node in nodes:
         failure = NodeFailure(
             node, trigger.at, _last_contact(episode, trigger), inf, episode.last + QUIET, trigger.evidence[-1:], failed

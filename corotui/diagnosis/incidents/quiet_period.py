@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from corotui.cluster.commands import command
 from corotui.cluster.text import lines_of
-from corotui.diagnosis.incidents.episodes import SIGNAL_KINDS, Signal, signal_of
 from corotui.diagnosis.incidents.resources import FAILURE_KINDS, new_failures, resource_types
+from corotui.diagnosis.incidents.signals import SIGNAL_KINDS, Signal, signal_of
 from corotui.errors import CorotuiError
 from corotui.monitor.journal_lines import parse_journal
 from corotui.ssh.fanout import Shells, on_nodes

@@ -10,10 +10,11 @@ from math import inf
 
 from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.downtime import MIN_ONGOING
-from corotui.diagnosis.incidents.episodes import Episode, Signal
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind
 from corotui.diagnosis.incidents.node_failures import NodeFailure
+from corotui.diagnosis.incidents.signals import Signal
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from corotui.diagnosis.incidents.episodes import Episode, Signal, keeps_quorum
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.memberships import keeps_quorum
 from corotui.diagnosis.incidents.model import SplitSide
+from corotui.diagnosis.incidents.signals import Signal
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 

@@ -91,6 +91,8 @@ def _is_worth_listing(change: LoggedChange, symptom: ObservedSymptom) -> bool:
         return False  # corotui installs dozens of packages, and its change is listed
     if change.kind is LoggedChangeKind.CONFIGURATION and _PROMOTION_SCORE.fullmatch(change.detail):
         return False  # agents adjust it all the time
+    if change.kind in (LoggedChangeKind.PACKAGE, LoggedChangeKind.FILE) and _has_started_since(change, symptom):
+        return False
     if change.kind not in (LoggedChangeKind.FILE, LoggedChangeKind.UNIT):
         return True
     is_near = change.at >= symptom.at - _JUST_BEFORE

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
 from corotui.classes import dataclass
-from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_list
+from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_datetime, format_list
 from corotui.cluster.short_names import table_labels
 from corotui.diagnosis.incidents.advice_text import prevention_text, unknown_text
 from corotui.diagnosis.incidents.change_text import causes_text, dated_change_text, error_text
@@ -29,6 +30,7 @@ from corotui.diagnosis.incidents.model import (
     IncidentKind,
     KeptCause,
     LoggedChangeKind,
+    Loop,
     Promotion,
     SplitSide,
     TimelineEntry,
@@ -92,7 +94,9 @@ _TRIGGERS = {
     TriggerKind.DAEMON_DIED: "{subject} {probably}ended unexpectedly on {node}",
     TriggerKind.STOP_FAILED: "{subject} failed to stop on {node}",
     TriggerKind.RESOURCE_FAILED: "The {action} operation of {subject} failed on {node}",
-    TriggerKind.NEVER_JOINED: "{node} had not joined when Pacemaker started, so its state was unknown",
+    TriggerKind.NEVER_JOINED: (
+        "{node} had not joined when Pacemaker started on the other nodes, so its state was unknown (startup fencing)"
+    ),
     TriggerKind.SBD_DISK_LOST: "SBD on {node} lost access to {disk}",
     TriggerKind.QDEVICE_LOST: "{node} lost contact with the quorum device, and {probably}lost quorum for that reason",
     TriggerKind.VOTES_CHANGED: "A reload of corosync.conf {probably}raised the number of votes that {node} needs",
@@ -157,6 +161,14 @@ _AFTER_COMMAND = (TriggerKind.NETWORK, TriggerKind.SCHEDULED, TriggerKind.PACKAG
 _DAEMON_NAMES = {"pacemaker": "Pacemaker"}
 _MAX_QUOTE = 200
 _MAX_SHORT_CAUSE = 70
+_MAX_OF_LOOP = 3  # the latest fencings, outages and promotions
+_EVERY_ROUND = (
+    *(IncidentKind.RESOURCE_FAILED, IncidentKind.DAEMON_FAILED, IncidentKind.DAEMON_STOPPED, IncidentKind.TOKEN_LOST),
+    *(IncidentKind.PLANNED_RESTART, IncidentKind.PLANNED_STOP, IncidentKind.PLANNED_REBOOT),
+    *(IncidentKind.ORDERLY_REBOOT, IncidentKind.SERVICE_INTERRUPTED),
+)
+
+_Statement = TypeVar("_Statement", bound=Statement)
 
 
 def list_headlines(incidents: Sequence[Incident]) -> list[str]:
@@ -167,6 +179,15 @@ def list_headlines(incidents: Sequence[Incident]) -> list[str]:
 
 def headline(incident: Incident) -> str:
     """Return the result of an incident in a few words, such as "node2 was fenced"."""
+    result = _result(incident)
+    if incident.loop is None:
+        return result
+    # Not every round need have had this result.
+    is_each_round = incident.kind in _EVERY_ROUND or len(incident.fencings) == incident.loop.count
+    return f"{result} ({incident.loop.count} times)" if is_each_round else f"{result} ({incident.loop.count} failures)"
+
+
+def _result(incident: Incident) -> str:
     trigger = incident.trigger
     nodes = format_list(incident.nodes, most=4)
     if incident.kind is IncidentKind.PLANNED_STOP and not trigger.subject:
@@ -211,23 +232,37 @@ class Sentence:
 
 def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, list[Sentence]]]:
     """Return the sections of the explanation as pairs of a label and sentences. Empty sections are omitted."""
+
+    def shown(statements: Sequence[_Statement]) -> Sequence[_Statement]:
+        return statements if verbose or incident.loop is None else statements[-_MAX_OF_LOOP:]
+
     other_changes = [change for change in incident.changes if verbose and not change.is_cause]
     sides = [side for side in incident.sides if len(incident.sides) > 1 or side.repeats]
     sections = (
         ("Cause", [Sentence(cause_text(incident), incident.trigger)]),
+        ("Repeated", [Sentence(loop_text(loop), loop) for loop in filter(None, (incident.loop,))]),
         ("Blocked", [Sentence(obstacles_text(decision), decision) for decision in blocked_decisions(incident)]),
         ("Also", [Sentence(decision_text(decision), decision) for decision in further_decisions(incident)]),
         ("Sides", [Sentence(side_text(side), side) for side in sides]),
         ("Error", [Sentence(error_text(error), error) for error in incident.errors]),
         ("Machine", [Sentence(describe_observation(item), item) for item in incident.activity]),
-        ("Fencing", [Sentence(fencing_text(fencing), fencing) for fencing in incident.fencings]),
-        ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in incident.downtimes]),
-        ("Promoted", [Sentence(_promotion_text(promotion), promotion) for promotion in incident.promotions]),
+        ("Fencing", [Sentence(fencing_text(fencing), fencing) for fencing in shown(incident.fencings)]),
+        ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in shown(incident.downtimes)]),
+        ("Promoted", [Sentence(_promotion_text(promotion), promotion) for promotion in shown(incident.promotions)]),
         ("Changed", [Sentence(f"{dated_change_text(change)}.", change) for change in other_changes]),
         ("Prevent", [Sentence(prevention_text(prevention), prevention) for prevention in incident.prevention]),
         ("Unknown", [Sentence(unknown_text(unknown), unknown) for unknown in incident.unknowns]),
     )
     return [(label, sentences) for label, sentences in sections if sentences]
+
+
+def loop_text(loop: Loop) -> str:
+    """Describe since when and how often a fault has occurred."""
+    place = f" on {format_list(loop.nodes, most=4)}" if loop.nodes else ""
+    return (
+        f"This has happened {loop.count} times{place} since {format_datetime(loop.first)}, "
+        f"most recently at {format_clock(loop.last)}."
+    )
 
 
 def side_text(side: SplitSide) -> str:
@@ -248,7 +283,7 @@ def cause_text(incident: Incident) -> str:
     if kept.is_trigger:
         request = _request_text(incident.trigger).strip()
         return " ".join(filter(None, (kept_cause_text(kept), request)))
-    return f"{_logged_cause_text(incident)} {kept_cause_text(kept)}"
+    return f"{_logged_cause_text(incident)} Later, the doctor also reported another problem. {kept_cause_text(kept)}"
 
 
 def kept_cause_text(kept: KeptCause) -> str:
@@ -297,6 +332,8 @@ def _other_failure_text(incident: Incident) -> str:
                 condition = excerpt(entry.event.detail, _MAX_SHORT_CAUSE) or "a condition of the unit"
                 return f"systemd skipped its next start, because {condition} was not met."
         return "Its next start failed."
+    if trigger.action == "stop" and incident.restarted:
+        return f"It was started again on {format_list(incident.restarted, most=4)}."
     if trigger.kind is TriggerKind.STOP_FAILED and trigger.evidence[1:]:
         first = trigger.evidence[0]
         return f"Its {first.action} operation had failed at {format_tenths(first.at)}."

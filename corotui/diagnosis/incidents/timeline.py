@@ -7,14 +7,16 @@ from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace
 
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import CLUSTER_UNITS, Episode
+from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import EntryRole, TimelineEntry, Trigger, TriggerKind
 from corotui.diagnosis.incidents.resources import ResourceType
+from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 MAX_ENTRIES = 200
+_LAST_ENTRIES = 40
 _CONTEXT_PERIOD = 60.0  # seconds before the trigger
 _BACKUP_PERIOD = 7200.0  # a backup that began this long before may still be running
 _CONTEXT_UNITS = 3
@@ -72,10 +74,14 @@ def build_timeline(
     boots = [reboot.event for reboot in episode.reboots]
     always = [*trigger.evidence, *boots, *episode.rejoins, *recoveries]
     selected = {id(event): event for event in (*_context(index, episode, trigger, earliest), *shown, *always)}
-    entries = _merge([_entry(event, trigger) for event in sorted(selected.values(), key=index.order)])
-    if len(entries) > MAX_ENTRIES:
-        entries = entries[: MAX_ENTRIES - 20] + entries[-20:]
-    return tuple(entries)
+    return shortened(_merge([_entry(event, trigger) for event in sorted(selected.values(), key=index.order)]))
+
+
+def shortened(entries: Sequence[TimelineEntry]) -> tuple[TimelineEntry, ...]:
+    """Return the entries, without those in the middle if they are too many."""
+    if len(entries) <= MAX_ENTRIES:
+        return tuple(entries)
+    return (*entries[: MAX_ENTRIES - _LAST_ENTRIES], *entries[-_LAST_ENTRIES:])
 
 
 def _is_shown(index: EventIndex, episode: Episode, event: LogEvent, kinds: set[LogKind]) -> bool:
@@ -90,7 +96,7 @@ def _is_shown(index: EventIndex, episode: Episode, event: LogEvent, kinds: set[L
             is_service = index.resource_types[event.resource] is not ResourceType.NO_SERVICE
             return is_service and event.action in ("start", "promote") and not is_logged_there
         case LogKind.RESOURCE_BANNED:  # the scheduler repeats old bans
-            return event.resource in episode.failed_resources
+            return event.resource in episode.failed_on
         case LogKind.FENCE_SCHEDULED:
             return LogKind.FENCE_DECIDED not in kinds
         case LogKind.FENCE_REQUESTED:

@@ -12,20 +12,22 @@ from dataclasses import replace
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.changes import corotui_change
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import QUIET, SELF_RESET_KINDS, Signal
+from corotui.diagnosis.incidents.daemons import is_killed
+from corotui.diagnosis.incidents.episodes import QUIET
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.inferred_trigger import infer_trigger, lost_controller
 from corotui.diagnosis.incidents.loss import AFTERMATH, LOOKBACK, Loss
 from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
 from corotui.diagnosis.incidents.resources import failed_resource, is_resource_reason
+from corotui.diagnosis.incidents.signals import SELF_RESET_KINDS, Signal, is_startup_fencing
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 _CLUSTER_PROCESS = regex(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
 _VIRTUAL_INTERFACE = regex(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")
+_OUTCOMES = (FenceOutcome.SUCCEEDED, FenceOutcome.FAILED, FenceOutcome.UNKNOWN, FenceOutcome.ABANDONED)
 _REQUEST_REASON = regex(r"was requested")
-_UNSEEN_REASON = regex(r"not been seen")
 
 
 def find_trigger(loss: Loss) -> Trigger:
@@ -40,7 +42,7 @@ def _deliberate_fencing(loss: Loss) -> Trigger | None:
         return None
     first = events[0]
     fencing = next(fencing for fencing in loss.fencings if fencing.target == (first.target or first.node))
-    if _UNSEEN_REASON.search(fencing.reason):
+    if is_startup_fencing(loss.index, first):
         return Trigger(TriggerKind.NEVER_JOINED, fencing.target, first.at, Confidence.CERTAIN, evidence=(first,))
     command = commands.fence_command(loss.index, first.at)
     is_by_hand = fencing.method is FenceMethod.MANUAL or (
@@ -70,7 +72,9 @@ def _resource_failure(loss: Loss) -> Trigger | None:
     """Return the trigger if a resource failed before any node did."""
     signals = loss.episode.of(Signal.RESOURCE)
     blamed = [fencing for fencing in loss.fencings if is_resource_reason(fencing.reason)]
-    decisions = [fencing.evidence[0] for fencing in blamed]
+    # If a stop fails on all nodes, the DC decides to fence them all, and may lose quorum after the first.
+    blamed.sort(key=lambda fencing: _OUTCOMES.index(fencing.outcome))
+    decisions = sorted((fencing.evidence[0] for fencing in blamed), key=loss.index.order)
     if decisions and loss.is_first(decisions[0], Signal.LOSS, Signal.CRASH):
         node = blamed[0].target
     elif signals and _is_before_node_failure(loss, signals[0]):
@@ -117,28 +121,30 @@ def _is_before_node_failure(loss: Loss, failure: LogEvent) -> bool:
 
 def _node_failure(loss: Loss) -> Trigger:
     suspects = _suspects(loss)
-    checks: tuple[Callable[[Loss, str], Trigger | None], ...] = (
-        _kernel_failure,
-        _stop_or_crash,
-        _forced_reboot,
-        _sbd_disk,
-        Loss.pause,
-        _interface,
-        _failed_receive,
-    )
+    departures: tuple[Callable[[Loss, str], Trigger | None], ...] = (_kernel_failure, _stop_or_crash, _forced_reboot)
+    checks = (*departures, _sbd_disk, Loss.pause, _interface, _failed_receive)
     controller = lost_controller(loss)
     if controller:
-        checks = (_kernel_failure, _stop_or_crash, _forced_reboot)  # the others explain only the loss of a member
+        checks = departures  # the others explain only the loss of a member
     others = sorted(loss.episode.nodes - set(suspects))
+    fenced = _fenced_by_peers(loss)
     for check in checks:
-        found = [trigger for node in suspects if (trigger := check(loss, node))]
-        if not found and check is _stop_or_crash:  # a node's departure can cost the others their quorum
+        # A node's departure can cost the others their quorum, but is no reason for Pacemaker to fence them.
+        nodes = fenced if fenced and check in departures else suspects
+        found = [trigger for node in nodes if (trigger := check(loss, node))]
+        if not found and not fenced and check is _stop_or_crash:
             found = [trigger for node in others if (trigger := check(loss, node))]
         if not found and check is _interface:
             found = [trigger for node in _cut_off_witnesses(loss, suspects) if (trigger := check(loss, node))]
         if found:
             return min(found, key=lambda trigger: trigger.at)
     return controller or _votes(loss) or infer_trigger(loss, suspects[0] if suspects else "")
+
+
+def _fenced_by_peers(loss: Loss) -> list[str]:
+    """Return the nodes that a fence device has reset."""
+    methods = (FenceMethod.DEVICE, FenceMethod.SBD_DISK)
+    return [item.target for item in loss.fencings if item.method in methods and item.outcome is FenceOutcome.SUCCEEDED]
 
 
 def _suspects(loss: Loss) -> list[str]:
@@ -190,7 +196,7 @@ def _stop_or_crash(loss: Loss, node: str) -> Trigger | None:
         return commands.orderly_stop(loss.index, loss.episode, events[0])
     # Other daemons can notice a crash before systemd logs it.
     simultaneous = [event for event in events if event.at <= events[0].at + 3 and event.detail]
-    simultaneous.sort(key=lambda event: event.unit not in ("corosync.service", ""))
+    simultaneous.sort(key=lambda event: (event.unit not in ("corosync.service", ""), not is_killed(event)))
     event = (simultaneous or events)[0]
     command = commands.kill_command(loss.index, event)
     faults = [fault for fault in loss.find(node, LogKind.SEGFAULT) if _CLUSTER_PROCESS.match(fault.unit)]

@@ -23,12 +23,13 @@ from tests.support.stability import series
 LAST_NODE_DIES = Path(__file__).parents[2] / "fixtures/last-node-dies"
 
 
-def test_each_recorded_token_loss_is_one_incident_with_the_monitors_suspect(tmp_path) -> None:
+def test_each_recorded_token_loss_is_one_incident_or_round_with_the_monitors_suspect(tmp_path) -> None:
     for node, text in series()["journals"].items():
         (tmp_path / f"{node}.log").write_text(text)
     report = analyse(read_logs(sorted(map(str, tmp_path.iterdir()))))
     incidents = [item for item in report.incidents if item.kind is not IncidentKind.DAEMON_STOPPED]
-    assert [incident.trigger.node for incident in incidents] == [loss.node for loss in losses(recorded_past())]
+    rounds = [(at, item.trigger.node) for item in incidents for at in (item.loop.times if item.loop else [item.start])]
+    assert [node for _, node in sorted(rounds)] == [loss.node for loss in losses(recorded_past())]
 
 
 def test_primary_that_died_while_it_was_alone_is_down_since_its_last_line() -> None:

@@ -10,13 +10,12 @@ from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.data import hold_fix
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
+from corotui.diagnosis.incidents.loops import LONGEST_ROUND
 from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident, IncidentKind
 from corotui.stack.pacemaker.values import HOLD_PREFIX, resource_id
 
 FENCING_LOOP = "fencing-loop"
 _LOSSES = (IncidentKind.UNEXPECTED_REBOOT, IncidentKind.NODE_LOST)
-_ROUND = 900.0
-"""The seconds within which a node in a loop is fenced again. A large server needs ten minutes to boot."""
 
 
 def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now: float) -> Iterator[Finding]:
@@ -30,7 +29,7 @@ def fencing_loops(context: DiagnosisContext, incidents: Sequence[Incident], now:
         if len(series) < 2 or _was_back(node.name, series[-1], incidents):
             continue
         # Only a resource's failure follows from the return itself. Other repeated losses have their own findings.
-        named = {resource_id(word) for word in series[-1].reason.split()}
+        named = _reason_words(series[-1])
         resource = next((item for item in view.state.service_resources if item.name in named), None)
         if resource is None:
             continue
@@ -63,12 +62,17 @@ def _was_back(node: str, last: Fencing, incidents: Sequence[Incident]) -> bool:
     return False
 
 
+def _reason_words(fencing: Fencing) -> set[str]:
+    """Return the words of the scheduler's reason, without the numbers of clone instances."""
+    return {resource_id(word) for word in fencing.reason.split()}
+
+
 def _last_series(fencings: Sequence[Fencing], now: float) -> list[Fencing]:
-    """Return the fencings that have followed each other closely until now, oldest first."""
+    """Return the fencings that have followed each other closely until now for the same reason, oldest first."""
     series: list[Fencing] = []
     later = now
     for fencing in sorted(fencings, key=lambda item: item.at, reverse=True):
-        if later - fencing.at > _ROUND:
+        if later - fencing.at > LONGEST_ROUND or (series and _reason_words(fencing) != _reason_words(series[0])):
             break
         series.insert(0, fencing)
         later = fencing.at

@@ -1,0 +1,99 @@
+"""Link boots to the episodes in which their nodes went down. Pure."""
+
+from __future__ import annotations
+
+from math import inf
+
+from corotui.diagnosis.incidents.episodes import QUIET, Episode
+from corotui.diagnosis.incidents.index import EventIndex, Reboot
+from corotui.diagnosis.incidents.memberships import UNTIL_NOTICED, next_membership
+from corotui.diagnosis.incidents.signals import Signal
+from corotui.stack.logs.kinds import LogKind
+
+_UNTIL_PROBED = 300.0  # seconds from a boot until Pacemaker has probed its resources
+_JOINT_BOOT = 300.0  # seconds between the boots of nodes whose power has returned together
+
+
+def is_part_of_reset(index: EventIndex, episode: Episode) -> bool:
+    """True if the signals of an episode only precede or follow a loss of power, which the boots report."""
+    return _is_cleanup_after_reset(index, episode) or _is_end_of_last_node(index, episode)
+
+
+def _is_cleanup_after_reset(index: EventIndex, episode: Episode) -> bool:
+    """True if Pacemaker only recovered what a reset had left behind: each resource's first start then succeeded."""
+    for signal, event in episode.signals:
+        if signal is not Signal.RESOURCE or event.action not in ("probe", "recover"):
+            return False
+        boots = index.reboots_between(event.at - _UNTIL_PROBED, event.at, event.target)
+        if not boots or boots[-1].orderly is not False:
+            return False
+        results = index.find((LogKind.OPERATION_RESULT,), boots[-1].at, event.at + _UNTIL_PROBED)
+        starts = [item for item in results if (item.action, item.resource) == ("start", event.resource)]
+        first = next((start for start in starts if start.target == event.target), None)
+        if first is None or not first.ok or first.at < event.at:
+            return False
+    return True
+
+
+def _is_end_of_last_node(index: EventIndex, episode: Episode) -> bool:
+    """True if a node lost the token because the others had lost power, and then lost power too."""
+    if any(event.kind is not LogKind.TOKEN_LOST or next_membership(index, event) for _, event in episode.signals):
+        return False
+    witnesses = {event.node for _, event in episode.signals}
+    resets = {}
+    for reboot in reversed(index.reboots_between(episode.last, inf)):
+        resets[reboot.node] = reboot
+    down = set()
+    for node, reboot in resets.items():
+        latest = episode.last + QUIET if node in witnesses else episode.first
+        if reboot.orderly is False and reboot.last_line is not None and reboot.last_line <= latest:
+            down.add(node)
+    survivors = {event.node for event in index.between(episode.first, episode.last + QUIET)} - down
+    return witnesses < down and not survivors
+
+
+def add_reboot(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> None:
+    """Add a boot to the episode in which the node went down. An unexplained boot becomes an episode."""
+    last_line = -inf if reboot.last_line is None else reboot.last_line
+    involved = [episode for episode in episodes if reboot.node in episode.nodes and episode.signals]
+    involved = [episode for episode in involved if episode.last >= last_line - UNTIL_NOTICED]
+    booted_by = reboot.at + reboot.event.line.resolution  # a timestamp without fractions is rounded down
+    before = [episode for episode in involved if episode.first <= booted_by and _was_down(episode, reboot)]
+    # A fast boot ends before the other nodes notice that the node was gone.
+    after = [
+        episode
+        for episode in involved
+        if episode.signals[0][0] is Signal.LOSS and 0 < episode.first - reboot.at <= UNTIL_NOTICED / 2
+    ]
+    if after and _has_rejoined(index, reboot, after[0].first):
+        after = []
+    if before or (after and not reboot.orderly):
+        (before[-1] if before else after[0]).reboots.append(reboot)
+        return
+    if reboot.orderly is not False:
+        return
+    for episode in episodes:
+        others = [other for other in episode.reboots if other.node != reboot.node and other.orderly is False]
+        # Nodes that lose power together cannot log each other's loss.
+        if not episode.signals and any(last_line < other.at and reboot.at - other.at < _JOINT_BOOT for other in others):
+            episode.reboots.append(reboot)
+            episode.nodes.add(reboot.node)
+            return
+    episodes.append(Episode(nodes={reboot.node}, reboots=[reboot]))
+
+
+def _has_rejoined(index: EventIndex, reboot: Reboot, until: float) -> bool:
+    """True if a node became a member again between its boot and a time."""
+    for event in index.find((LogKind.MEMBERSHIP, LogKind.QUORUM_GAINED), reboot.at, until - 1):
+        if event.node == reboot.node and event.kind is LogKind.QUORUM_GAINED:
+            return True
+        if event.node != reboot.node and reboot.node in index.names.joined(event):
+            return True
+    return False
+
+
+def _was_down(episode: Episode, reboot: Reboot) -> bool:
+    """True if the node had not recovered from the episode before it booted."""
+    if episode.is_local and not any(event.action == "stop" for event in episode.of(Signal.RESOURCE)):
+        return False
+    return not any(episode.last <= event.at < reboot.at for event in episode.rejoins)

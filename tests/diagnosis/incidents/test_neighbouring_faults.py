@@ -1,0 +1,193 @@
+"""Faults that follow each other closely keep their own triggers, outages, errors and changes."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.diagnosis.incidents.analysis import analyse
+from corotui.diagnosis.incidents.background import error_period
+from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.model import Incident
+from tests.support.fencing_logs import ISOLATED, LOST_FIRST, REQUESTED
+from tests.support.incident_logs import START, log_set, only_incident, shifted
+
+STOP = "corosync [MAIN  ] Node was shut down by a signal"
+STARTING = "corosync [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
+TRANSITION = "a schedulerd Calculated transition 1, saving inputs in /var/lib/pacemaker/pengine/pe-input-1.bz2"
+IDLE = "a controld State transition S_TRANSITION_ENGINE -> S_IDLE"
+FENCED_FOR_CONTROLLER = """
+0 a schedulerd Cluster node b will be fenced: peer process is no longer available
+2 a fenced Operation 'reboot' targeting b by a for pacemaker-controld.7@a: OK (complete)
+"""
+FAILOVER = f"""
+0 a schedulerd Actions: Demote st:0 ( Promoted -> Unpromoted a )
+0 a schedulerd Actions: Promote st:1 ( Unpromoted -> Promoted c )
+0.1 {TRANSITION}
+1 a controld Result of demote operation for st on a: ok
+2 c controld Result of promote operation for st on c: ok
+2.5 {IDLE}
+"""
+CRASHED = f"""
+0 b controld Result of monitor operation for db on b: not running
+0.1 a schedulerd Actions: Recover db ( b )
+0.2 {TRANSITION}
+1 b controld Result of stop operation for db on b: ok
+2 b controld Result of start operation for db on b: ok
+2.5 {IDLE}
+"""
+
+
+def killed(at: float, node: str, daemon: str, signal: int = 9) -> str:
+    return f"{at} {node} pacemakerd pacemaker-{daemon}[{at:.0f}7] terminated with signal {signal}"
+
+
+def incidents(*texts: str) -> tuple[Incident, ...]:
+    return analyse(log_set(*texts)).incidents
+
+
+def triggers(*texts: str) -> list[tuple[str, str, str]]:
+    return [(item.trigger.kind, item.trigger.node, item.trigger.subject) for item in incidents(*texts)]
+
+
+def test_each_killed_daemon_is_a_trigger_and_only_the_last_explains_the_fencing() -> None:
+    kills = (killed(0, "a", "attrd"), killed(13, "a", "execd"), killed(20, "a", "fenced"), killed(27, "b", "based"))
+    found = incidents(*kills, shifted(FENCED_FOR_CONTROLLER, 28))
+    assert [(item.trigger.subject.removeprefix("pacemaker-"), item.kind, item.start - START) for item in found] == [
+        ("attrd", "daemon-failed", 0),
+        ("execd", "daemon-failed", 13),
+        ("fenced", "daemon-failed", 20),
+        ("based", "fenced", 27),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "signal", "count"),
+    [("based", "controld", 6, 1), ("based", "controld", 9, 2), ("attrd", "execd", 6, 2), ("attrd", "attrd", 9, 2)],
+)
+def test_only_a_dependency_explains_the_end_of_a_daemon(first: str, second: str, signal: int, count: int) -> None:
+    assert len(incidents(killed(0, "b", first), killed(2, "b", second, signal))) == count
+
+
+def test_daemon_that_is_killed_for_hanging_ends_once() -> None:
+    hung = "0 b pacemakerd pacemaker-based[7] is unresponsive to IPC after 5 tries and will now be killed"
+    assert len(incidents(hung, killed(1, "b", "based"))) == 1
+
+
+def test_harmless_crash_does_not_take_the_fencing_of_its_node() -> None:
+    found = incidents(killed(0, "b", "controld"), killed(2, "b", "fenced"), shifted(FENCED_FOR_CONTROLLER, 4))
+    assert [(item.trigger.subject, item.kind) for item in found if item.fencings] == [("pacemaker-controld", "fenced")]
+
+
+@pytest.mark.parametrize(("node", "daemon"), [("b", "execd"), ("a", "fenced")])
+def test_failover_belongs_to_the_crash_that_erased_the_attributes(node: str, daemon: str) -> None:
+    cause, harmless = incidents(killed(0, "a", "attrd"), killed(1, node, daemon), shifted(FAILOVER, 2))
+    assert ([downtime.resource for downtime in cause.downtimes], harmless.downtimes) == (["st"], ())
+
+
+@pytest.mark.parametrize(
+    ("later", "trigger"),
+    [
+        (shifted(ISOLATED, -97), ("network", "b", "")),
+        (shifted(REQUESTED, -97), ("fence-request", "b", "stonith_admin")),
+        (shifted(CRASHED, 3), ("resource-failed", "b", "db")),
+        (f"3 b {STOP}", ("administrator", "b", "corosync")),
+    ],
+    ids=["cut off", "fenced on request", "resource", "stop"],
+)
+@pytest.mark.parametrize(
+    "earlier", [killed(0, "b", "execd"), shifted(CRASHED.replace("db", "web"), -3)], ids=["daemon", "resource"]
+)
+def test_fault_seconds_after_a_local_one_has_its_own_trigger(earlier: str, later: str, trigger: tuple[str]) -> None:
+    assert triggers(earlier, later) == [*triggers(earlier), trigger]
+
+
+def test_crash_of_a_resource_on_a_survivor_is_not_an_effect_of_a_lost_node() -> None:
+    failure = "110 c controld Result of monitor operation for db on c: not running"
+    assert [kind for kind, _, _ in triggers(ISOLATED, failure)] == ["network", "resource-failed"]
+
+
+@pytest.mark.parametrize("reason", ["peer has not been seen by the cluster", "node is unclean"])
+def test_startup_fencing_is_not_blamed_on_the_stop_before_it(reason: str) -> None:
+    started = f"""
+    0 abc {STOP}
+    20 ab {STARTING}
+    21 ab pacemakerd Starting Pacemaker 3.0.0
+    45 a schedulerd Scheduling node c for fencing
+    45 a schedulerd Actions: Fence (reboot) c '{reason}'
+    47 a fenced Operation 'reboot' targeting c by a for pacemaker-controld.7@a: OK (complete)
+    """
+    stop, fencing = incidents(started)
+    assert (stop.fencings, fencing.trigger.kind, fencing.start - START) == ((), "never-joined", 45)
+    assert [measure.kind for measure in fencing.prevention] == ["start-all-nodes"]
+
+
+def test_cause_of_a_fencing_is_the_failed_stop_on_its_target() -> None:
+    incident = only_incident("""
+    0 b controld Result of stop operation for pg on b: error
+    0.1 c controld Result of stop operation for pg on c: error
+    1 a schedulerd Cluster node b will be fenced: pg:0 failed there
+    1 a schedulerd Cluster node c will be fenced: pg:1 failed there
+    3 a fenced Operation 'reboot' targeting c by a for pacemaker-controld.7@a: OK (complete)
+    """)
+    assert (incident.nodes, incident.trigger.kind, incident.trigger.node) == (("c",), "stop-failed", "c")
+
+
+def test_crash_of_another_node_is_not_the_cause_of_a_fencing() -> None:
+    crash = "101 c systemd corosync.service: Main process exited, code=exited, status=1/FAILURE"
+    (fenced,) = (item for item in incidents(crash, LOST_FIRST) if item.fencings)
+    assert fenced.trigger.node == "b"
+
+
+def test_stop_after_a_start_is_another_incident_and_no_restart() -> None:
+    together, alone = incidents(f"0 abc {STOP}\n20 b {STARTING}\n50 b {STOP}")
+    assert (together.trigger.action, together.restarted) == ("stop", ("b",))
+    assert (alone.nodes, alone.trigger.action) == (("b",), "stop")
+
+
+def test_much_later_start_does_not_turn_a_stop_into_a_restart() -> None:
+    assert only_incident(f"0 b {STOP}\n200 b {STARTING}").trigger.action == "stop"
+
+
+def test_reboot_and_stop_at_the_same_time_keep_their_outcomes() -> None:
+    found = incidents(f"0 a systemd-logind System is rebooting.\n1 ab {STOP}")
+    assert [(item.kind, item.nodes) for item in found] == [("orderly-reboot", ("a",)), ("daemon-stopped", ("b",))]
+
+
+REMOVED = "0 a pacemaker-based info: -- /cib/configuration/resources/primitive[@id='wiki']"
+ADDED = '0 a pacemaker-based info: ++      <primitive id="wiki" class="ocf" provider="heartbeat" type="Dummy"/>'
+STOPPED_LATER = f"""
+20 a schedulerd Actions: Stop wiki ( a ) due to node availability
+21 a controld Result of stop operation for wiki on a: ok
+900 abc{IDLE[1:]}
+"""
+
+
+@pytest.mark.parametrize(
+    ("update", "ending"),
+    [((REMOVED,), "removed"), ((REMOVED, ADDED), "ongoing"), ((ADDED, REMOVED), "ongoing")],
+    ids=["deleted", "joins a group", "leaves a group"],
+)
+@pytest.mark.parametrize("delay", [1, 20])
+def test_outage_ends_as_removed_only_if_the_resource_is_gone(update: tuple[str], ending: str, delay: int) -> None:
+    (downtime,) = only_incident(*update, shifted(STOPPED_LATER, delay - 20)).downtimes
+    assert downtime.ending == ending
+
+
+def test_error_before_a_good_promotion_is_not_quoted_for_a_later_failure() -> None:
+    logs = log_set("""
+    0 c controld Result of start operation for db on c: ok
+    5 c galera(db) ERROR: MySQL server failed to start
+    30 c controld Result of promote operation for db on c: ok
+    90 c controld Result of monitor operation for db on c: not running
+    """)
+    (incident,) = analyse(logs).incidents
+    assert incident.errors == ()
+    assert error_period(EventIndex(logs), incident)[0] > START + 5
+
+
+@pytest.mark.parametrize(("has_started", "count"), [(True, 0), (False, 1)])
+def test_change_before_the_last_good_start_does_not_explain_a_crash(has_started: bool, count: int) -> None:
+    edit = "10 b sudo ann : PWD=/ ; USER=root ; COMMAND=/usr/bin/vi /etc/corosync/corosync.conf"
+    start = f"20 b {STARTING}\n21 b corosync [TOTEM ] A new membership (2.a) was formed. Members joined: 2"
+    crash = "60 b systemd corosync.service: Main process exited, code=dumped, status=6/ABRT"
+    assert sum(change.is_cause for change in only_incident(edit, start * has_started, crash).changes) == count
