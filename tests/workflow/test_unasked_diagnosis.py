@@ -253,3 +253,19 @@ async def test_diagnosis_does_not_log_in_to_the_qnetd_host(scene: Scene, monkeyp
         await scene.until(lambda: doctor.calls)
         report = await doctor.calls[0]["query_qnetd"]("192.0.2.9", "ring")
     assert report.error
+
+
+async def test_diagnosis_of_a_loop_outlasts_its_symptoms_until_the_next_one(scene: Scene, monkeypatch) -> None:
+    doctor = SlowDoctor()
+    doctor.finding = replace(STOPPED, code="restarts", disturbs=("node3",))
+    doctor.may_end.set()
+    scene.stop_node3()
+    async with scene.watching():
+        await scene.until(lambda: scene.diagnosed)
+        scene.heal()
+        await scene.until(lambda: not symptoms_of(scene.workflow.state.ring))
+        await scene.several_polls()
+        assert (scene.workflow.state.current_diagnosis.has_loop, len(doctor.calls)) == (True, 1)
+        doctor.finding = replace(STOPPED, severity=Severity.INFO, code="lost-lately")
+        monkeypatch.setattr("corotui.workflow.unasked_diagnosis.LOOP_REFRESH", 0.0)
+        await scene.until(lambda: not (scene.workflow.state.diagnosis and scene.workflow.state.diagnosis.has_loop))

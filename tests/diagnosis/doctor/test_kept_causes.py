@@ -185,3 +185,8 @@ def test_incident_that_is_over_is_no_effect_of_a_present_problem(log: str, is_ef
     findings = with_incidents([FIREWALL], diagnosed_incidents(log), START + 230)
     (incident,) = [finding for finding in assess_findings(findings) if finding.code == "incident"]
     assert (incident.role is Role.EFFECT) is is_effect
+
+
+def test_last_diagnosis_says_why_a_restarted_node_stayed_away() -> None:
+    found = causes(PLANNED_STOP, ("daemon-hung", 104, 108), ("authkey-differs", 150, 155))
+    assert found == [("authkey-differs", False)]

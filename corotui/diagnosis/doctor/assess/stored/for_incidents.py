@@ -162,7 +162,8 @@ def _with_cause(incident: Incident, looks: Sequence[_Look]) -> Incident:
     first = next((look for look in looks if look.observed.since >= incident.start), looks[-1])
     candidates = [look for look in fitting if _shows_trigger(look, first, incident)]
     is_trigger = bool(candidates)
-    causes = [look.cause for look in candidates or fitting]
+    # What kept the node away is what was found last. A daemon that is just starting can look hung.
+    causes = [look.cause for look in candidates or reversed(fitting)]
     chosen = next((cause for cause in causes if cause.is_certain), causes[0])
     fixed = [look.cause for look in fitting if look.cause.code == chosen.code and look.cause.fix]
     if fixed:
