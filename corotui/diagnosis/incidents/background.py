@@ -26,7 +26,7 @@ from corotui.diagnosis.incidents.model import (
     Trigger,
     TriggerKind,
 )
-from corotui.diagnosis.incidents.resources import is_timeout, shared_failures, waited_seconds
+from corotui.diagnosis.incidents.resources import error_shape, is_timeout, shared_failures, waited_seconds
 from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
 from corotui.patterns import regex
 from corotui.stack.logs.failure_logs import is_bystander, is_change_of_state, output_quotes, ranked
@@ -55,7 +55,6 @@ _PLACEMENT_ATTRIBUTES = ("standby", "pingd", "ethmonitor-", "#health")
 _MAX_ERRORS = 3
 _MAX_BYSTANDERS = 2
 _MAX_QUOTE = 240
-_NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")
 _SIGNAL = regex(r"code=killed|signal (?:\d|SIG)")
 _KILL_COMMANDS = ("kill", "pkill", "killall")
 
@@ -199,7 +198,7 @@ def bystander_errors(index: EventIndex, incident: Incident, lines: Iterable[LogL
         if not is_bystander(line.program) or gravity(line.text) < Gravity.ERROR or is_change_of_state(line.text):
             continue
         since, until = periods[line.node]
-        shape = _NUMBER.sub("", without_decoration(line.text))
+        shape = error_shape(without_decoration(line.text))
         if line.at < since - UNNOTICED:
             routine.add(shape)
         elif since <= line.at <= until:

@@ -8,7 +8,7 @@ lists the conditions that can cause it, the most specific first. Any other signa
 
 from __future__ import annotations
 
-from corotui.cluster.extent import lasting, moment
+from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents import daemons
 from corotui.diagnosis.incidents.conditions import OpenConditions, Unresolved
 from corotui.diagnosis.incidents.episodes import QUIET, Episode
@@ -22,6 +22,7 @@ from corotui.diagnosis.incidents.memberships import (
 )
 from corotui.diagnosis.incidents.resources import (
     ResourceType,
+    error_shape,
     is_same_failure,
     is_timeout,
     may_explain_fencing,
@@ -38,6 +39,7 @@ _DOWN = (*_OUTSIDE, Unresolved.NO_CONTROLLER)
 _RESULTS = (LogKind.FENCE_DEVICE_RESULT, LogKind.FENCE_RESULT, LogKind.FENCE_WATCHDOG_ASSUMED)
 _INTERRUPTING = ("stop", "move", "restart")
 _ONE_COMMAND = 0.5  # seconds in which one command kills several processes
+_LAST_WORDS = 2.0  # seconds from an agent's last error to the result of its operation
 _LONGEST_ISOLATION = 86400.0
 _MAX_COMPARED = 100  # the number of an episode's latest signals that are compared with a new one
 
@@ -256,7 +258,7 @@ class Causality:
 
     def _of_resource(self, event: LogEvent) -> Episode | None:
         def is_retry(episode: Episode) -> bool:
-            return self._is_retry(episode, event) and may_explain(episode)
+            return self._is_retry(episode, event) and may_explain(episode) and not self._is_new_fault(episode, event)
 
         def is_effect(episode: Episode) -> bool:
             return may_explain(episode) and self._breaks_resource(episode, event)
@@ -297,6 +299,26 @@ class Causality:
             if line.ok is False and line.detail == failure.detail and not reports_not_running(failure):
                 return True
         return False
+
+    def _is_new_fault(self, episode: Episode, failure: LogEvent) -> bool:
+        """True if a resource was deleted since its last failure, or was cleaned up and now fails with a new error."""
+        earlier = [line for line in episode.of(Signal.RESOURCE)[-_MAX_COMPARED:] if line.resource == failure.resource]
+        if not earlier or failure.action in ("recover", "stop", "demote"):
+            return False
+        pause = lasting(earlier[-1].at, failure.at)
+        if any(belongs_to(extent, pause) for extent, _ in self._index.removals.get(failure.resource, ())):
+            return True
+        results = self._index.find((LogKind.OPERATION_RESULT,), pause.since + 1e-6, pause.until)
+        if not any((line.resource, line.action) == (failure.resource, "probe") for line in results):
+            return False
+        errors = {self._error_of(line) for line in earlier if line.action == failure.action}
+        return bool(errors) and self._error_of(failure) not in errors
+
+    def _error_of(self, failure: LogEvent) -> str:
+        """Return the result of an operation and its agent's last error, in a form that is the same in each retry."""
+        lines = self._index.find((LogKind.AGENT_ERROR,), failure.at - _LAST_WORDS, failure.at, failure.target)
+        texts = [line.detail for line in lines if line.resource == failure.resource]
+        return error_shape(" ".join((failure.detail, *texts[-1:])), failure.target)
 
     def _breaks_resource(self, episode: Episode, failure: LogEvent) -> bool:
         """True if what has happened to a node or its daemons can make a resource fail."""

@@ -159,7 +159,7 @@ class OpenConditions:
             self._rejoin(event, rejoined_nodes(self._index, event))
         elif event.kind is LogKind.PACEMAKER_STARTED:
             self._close(Unresolved.NO_CONTROLLER, event.node)
-        elif event.kind is LogKind.RESOURCE_REMOVED or self._is_last_line_of(event, "promote"):
+        elif self._is_last_line_of(event, "promote"):
             self._close(Unresolved.FAILED, event.resource)
             self._close(Unresolved.UNPROMOTED, event.resource)
         elif self._is_last_line_of(event, "start"):

@@ -13,9 +13,9 @@ from math import inf
 
 from corotui.cluster.extent import belongs_to, lasting
 from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.evidence import Silence
+from corotui.diagnosis.incidents.evidence import Silence, instance_subject
 from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind
+from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, Incident
 from corotui.diagnosis.incidents.observation import observe_starts
 from corotui.diagnosis.incidents.outages import TrackedOutage
 from corotui.diagnosis.incidents.resources import ResourceType
@@ -88,6 +88,23 @@ def _removal(index: EventIndex, outage: TrackedOutage) -> LogEvent | None:
         if belongs_to(lasting(outage.noticed, until), extent) and not is_brief:
             return event
     return None
+
+
+def with_verified_removals(incident: Incident) -> Incident:
+    """End the open outages of the resources whose deletion only the scheduler's saved input shows."""
+    removed = {decision.resource for decision in incident.decisions if decision.is_removal}
+    subjects = set()
+    downtimes = []
+    for downtime in incident.downtimes:
+        if downtime.resource not in removed or downtime.end is not None:
+            downtimes.append(downtime)
+            continue
+        subjects |= {downtime.resource, *(instance_subject(downtime.resource, node) for node in downtime.nodes)}
+        downtimes.append(
+            replace(downtime, end=downtime.start, at_least=0.0, ending=DowntimeEnding.REMOVED, silences=())
+        )
+    damage = tuple(item for item in incident.damage if subjects.isdisjoint(item.extent.subjects))
+    return replace(incident, downtimes=tuple(downtimes), damage=damage)
 
 
 def _recovered(downtime: Downtime, outage: TrackedOutage, attempt: LogEvent, proven: float) -> Downtime:

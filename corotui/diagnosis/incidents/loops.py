@@ -19,10 +19,9 @@ from corotui.diagnosis.incidents.daemons import daemon_name, ended_daemon
 from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind, Loop, Trigger, TriggerKind
-from corotui.diagnosis.incidents.resources import ResourceType
+from corotui.diagnosis.incidents.resources import ResourceType, error_shape
 from corotui.diagnosis.incidents.signals import Signal
 from corotui.diagnosis.incidents.timeline import shortened
-from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -34,7 +33,6 @@ _MIN_JITTER = 5.0  # seconds
 _MAX_DELAY = 4  # a pause of more than so many rounds ends a loop
 _SIMULTANEOUS = 1.0  # seconds; a round can begin with the probes of a cleanup
 _MAX_EVIDENCE = 10
-_NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")
 _REQUESTS = (TriggerKind.FENCE_REQUEST, TriggerKind.FAILOVER_TEST, TriggerKind.NEVER_JOINED)
 _ORDERLY = (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE, TriggerKind.SCHEDULED)
 _UNSPECIFIC = (
@@ -113,7 +111,7 @@ def _fault(incident: Incident) -> Hashable | None:
         return (trigger.kind, trigger.subject, trigger.detail, frozenset(incident.nodes), incident.is_orderly)
     reasons = [error.text for error in incident.errors if error.gives_reason]
     texts = [trigger.detail, *reasons[:1], *_destructive_causes(incident)]
-    shapes = tuple(_NUMBER.sub("", text.replace(trigger.node, "") if trigger.node[1:] else text) for text in texts)
+    shapes = tuple(error_shape(text, trigger.node) for text in texts)
     if trigger.kind is TriggerKind.DAEMON_DIED:
         shapes = (trigger.detail, *shapes)  # the number of the signal matters
     node = "" if trigger.kind is TriggerKind.RESOURCE_FAILED else trigger.node  # a resource takes its fault along

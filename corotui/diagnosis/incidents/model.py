@@ -222,6 +222,8 @@ class SchedulerDecision(Statement):
     obstacles: tuple[InputChange, ...] = ()
     """What kept a stopped resource from running. The removal of any one lets the simulation run it."""
     stickiness: int | None = None
+    is_removal: bool = False
+    """True if the saved input shows that the resource had been deleted from the configuration."""
 
 
 @dataclass(frozen=True, slots=True)

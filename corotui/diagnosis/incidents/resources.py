@@ -27,6 +27,8 @@ _BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
 _RESOURCE_REASON = regex(r"failed there|resource failure")
 _SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
 _STATED_TIMEOUT = regex(r"(?:Timed Out after |complete within |timeout=)((?:\d{1,9}(?:\.\d{1,3})?(?:ms|[dhms])){1,5})")
+_WORD = regex(r"[\w./-]*\w")
+_NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")
 _DEFAULT_TIMEOUT = 20.0  # Pacemaker's default for every operation
 _PROMPTLY = 10.0  # seconds in which the scheduler reacts to a result
 _LONGEST_TIMEOUT = 300.0  # the scheduler dates an operation that timed out by its start
@@ -101,6 +103,11 @@ def waited_seconds(failure: LogEvent) -> float:
     if not is_timeout(failure):
         return 0.0
     return stated_timeout(failure) or _DEFAULT_TIMEOUT
+
+
+def error_shape(text: str, node: str = "") -> str:
+    """Return a message without its numbers and the name of its node, which differ between repetitions."""
+    return _NUMBER.sub("", " ".join(word for word in _WORD.findall(text) if word != node))
 
 
 def is_same_failure(first: LogEvent, second: LogEvent) -> bool:

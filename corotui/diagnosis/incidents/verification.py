@@ -11,6 +11,7 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.background import with_verified_decisions
+from corotui.diagnosis.incidents.downtime import with_verified_removals
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, ReplayResult, SchedulerDecision
 from corotui.diagnosis.incidents.transitions import LoggedTransition, SavedInput
@@ -106,7 +107,8 @@ class _Verifier:
                     decisions.append(await self._verified(decision) if clock() < deadline else decision)
                 except (CorotuiError, RecursionError):
                     decisions.append(replace(decision, replay=ReplayResult.FAILED))
-            verified.append(with_verified_decisions(incident, list(map(self._with_damage, decisions))))
+            completed = with_verified_decisions(incident, list(map(self._with_damage, decisions)))
+            verified.append(with_verified_removals(completed))
         return verified
 
     def _with_damage(self, decision: SchedulerDecision) -> SchedulerDecision:
@@ -120,6 +122,7 @@ class _Verifier:
         if transition is None or replay is None:
             return replace(decision, replay=ReplayResult.INPUT_MISSING)
         resource = decision.resource
+        decision = replace(decision, is_removal=decision.action == "stop" and resource not in replay.config.resources)
         names = {self.index.names.canonical(name): name for name in replay.config.node_names.values()}
         node = names.get(decision.node, decision.node)
         is_scheduled = await replay.schedules(resource, node)

@@ -134,3 +134,20 @@ def test_loop_continues_through_other_faults_and_a_useless_cleanup() -> None:
 def test_history_has_each_fencing_of_a_loop() -> None:
     logged = logged_events(log_set(repeated(CUT_OFF, (0, 100, 200))), START)
     assert [event.at - START for event in logged.events if event.kind == "node-fenced"] == [11, 111, 211]
+
+
+@pytest.mark.parametrize(
+    ("between", "reason", "expected"),
+    [
+        ("b controld Result of probe operation for db on b: not running", "port 5433 is in use", [2]),
+        ("b controld Result of probe operation for db on b: not running", "no data directory", [1, 1]),
+        ("a schedulerd Clearing failure of db on b because it is orphaned", "port 5432 is in use", [1, 1]),
+    ],
+    ids=["useless cleanup", "next fault", "created again"],
+)
+def test_failed_retry_after_a_repair_is_a_new_fault_if_its_error_is_new(
+    between: str, reason: str, expected: list[int]
+) -> None:
+    failure = "0 b controld Result of start operation for db on b: error ({})" + SETTLED
+    later = shifted(failure.format(reason), 101)
+    assert counts(failure.format("port 5432 is in use"), f"100 {between}", later) == expected

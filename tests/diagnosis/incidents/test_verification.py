@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import bz2
 import json
+import re
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -137,6 +138,17 @@ def test_stop_on_a_node_that_joined_without_quorum_is_due_to_quorum(run: Command
     log = tmp_path / "journal.log"
     log.write_text(log.read_text().replace("Move wiki ( a -> b )", "Stop wiki ( a ) due to no quorum"))
     assert [(cause["kind"], cause["detail"]) for cause in decision(run, tmp_path)["causes"]] == [("quorum", "lost")]
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+def test_outage_ends_if_the_saved_input_lacks_the_resource(run: CommandLine, tmp_path: Path, is_deleted: bool) -> None:
+    deleted = re.sub("<resources>.*</resources>", "<resources/>", cib(), flags=re.DOTALL)
+    write_report(tmp_path, cib(probe=None), deleted if is_deleted else cib(BAN, probe=None))
+    log = tmp_path / "journal.log"
+    lines = log.read_text().replace("Move wiki ( a -> b )", "Stop wiki ( a ) due to node availability").splitlines()
+    log.write_text("\n".join(lines[:-1]))
+    (downtime,) = json.loads(run("why", "--from", str(tmp_path), "--json").out)["incidents"][0]["downtimes"]
+    assert (downtime["ending"] == "removed") == is_deleted
 
 
 def test_failback_has_its_scores_and_advice(tmp_path: Path) -> None:
