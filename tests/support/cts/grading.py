@@ -20,7 +20,7 @@ Document = Mapping[str, Any]
 _LOOKBACK = 1800.0
 """The recorded logs reach an hour back. An incident near their start may have lost its first lines."""
 _HOUR = 3600.0
-_OF_THE_RING = ("lost-lately",)
+_FAULTS = (Act.KILL, Act.FENCE, Act.FAIL, Act.CUT, Act.FREEZE)
 
 
 class Criterion(StrEnum):
@@ -89,14 +89,22 @@ def _alarms(run: Run, truth: Truth, number: int) -> Iterator[str]:
     since = step.conversations[View.STATUS].began - _HOUR
     until = step.conversations[View.DOCTOR].began + 60
     is_shaky = truth.has_spurious_token_loss(since, until) or bool(truth.acts(Act.CUT, since, until))
-    status = run.replay(number, View.STATUS, "--json")
-    doctor = run.replay(number, View.DOCTOR, "--json")
-    for view, answer in ((View.STATUS, status), (View.DOCTOR, doctor)):
-        if answer.exit_code or not answer.document["healthy"]:
-            yield f"{view}: exit code {answer.exit_code}, {answer.document['health']}"
-    for finding in doctor.document["findings"]:
-        if finding["severity"] in ("error", "warning") and not (is_shaky and finding["code"] in _OF_THE_RING):
-            yield f"doctor: {finding['code']}: {finding['what']}"
+    has_failures = "<failure " in step.crm_mon or "fail-count=" in step.crm_mon
+    has_faults = (
+        is_shaky or any(truth.acts(act, 0, until) for act in _FAULTS) or bool(truth.signs(Sign.FENCED, 0, until))
+    )
+    for view in (View.STATUS, View.DOCTOR):
+        answer = run.replay(number, view, "--json")
+        if answer.exit_code:
+            yield f"{view}: exit code {answer.exit_code}"
+        for problem in answer.document["health"]["reasons"]:
+            is_true = {"unstable": is_shaky, "failed-action": has_failures}.get(problem["kind"], False)
+            if not is_true:
+                yield f"{view}: {problem['kind']}: {problem['text']}"
+        for finding in answer.document.get("findings", ()):
+            supported = {"incident": has_faults, "lost-lately": is_shaky}
+            if finding["severity"] in ("error", "warning") and not supported.get(finding["code"], False):
+                yield f"{view}: {finding['code']}: {finding['what']}"
 
 
 def _changed_causes(run: Run, number: int) -> Iterator[str]:
