@@ -170,3 +170,17 @@ def test_node_that_stayed_down_while_the_others_were_restarted_is_no_power_cut()
     others = [*LOSS[:3], (60.0, STOPPING), *start]
     past = past_of(node1=others, node2=others, node3=[LOSS[0], *start])
     assert DisturbanceKind.ALL_DOWN not in [item.kind for item in past.disturbances]
+
+
+@pytest.mark.parametrize(("period", "count"), [(55, 0), (15, 1)])
+def test_deliberate_restarts_are_no_constant_change_but_a_loop_is(period: int, count: int) -> None:
+    others, own = [], []
+    for number in range(12):
+        age = 1000.0 - number * period
+        own += [(age + 0.1, STOPPING), (age - 3, STARTED)]
+        others += [
+            (age, formed(f"1.{8 * number:x}", " left: 3")),
+            (age - 5, formed(f"1.{8 * number + 4:x}", " joined: 3")),
+        ]
+    past = past_of(node1=others, node2=others, node3=own)
+    assert [item.kind for item in past.disturbances].count(DisturbanceKind.REFORMING) == count

@@ -70,7 +70,7 @@ def _flapping(series: list[Disturbance], disturbances: Sequence[Disturbance], no
     interval = (last.at - series[-MANY_FAILURES].at) / (MANY_FAILURES - 1)
     calm = min(_LONGEST_CALM, max(_SHORTEST_CALM, 2 * interval))
     awaited_until = last.extent.until + calm
-    longest = max(item.seconds or 0.0 for item in series)
+    longest = max(item.seconds or 0.0 for item in series[-MANY_FAILURES:])
     patience = min(_LONGEST_FAILURE, max(_SHORT_FAILURE, 2 * longest))
     is_ongoing = now < awaited_until
     for item in _later_faults(last, ends, disturbances):

@@ -30,6 +30,9 @@ _RINGS_PER_NODE = 5
 """A restart forms up to three memberships, so that a rolling change stays below this."""
 _FEWEST_RINGS = 20
 _RINGS_PER_LOSS = 4
+_RINGS_PER_STOP = 2  # the node leaves, and joins again
+_SHORTEST_RUN = 30.0  # seconds; a corosync that stops sooner after its start may be in a loop
+_RUN_KINDS = (LogKind.COROSYNC_STARTED, LogKind.COROSYNC_STOPPING)
 _SINCE = attrgetter("since")
 
 
@@ -118,7 +121,7 @@ def _has_failed_unseen(node: str, restart: Restart, until: float, disturbances: 
 
 
 def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
-    """Yield each series of more memberships than token losses and a restart of every node would explain."""
+    """Yield each series of more memberships than its token losses, its stops and a restart of every node explain."""
     first_logged: dict[object, float] = {}
     for event in lines.find(LogKind.MEMBERSHIP):
         if event.ring and not _is_own_start(lines, event.node, event.at):
@@ -129,8 +132,20 @@ def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Dist
         since = series[0]
         until = series[-1]
         explained = _RINGS_PER_LOSS * sum(since - _SERIES_GAP <= loss.at <= until for loss in losses)
+        explained += _RINGS_PER_STOP * _count_deliberate_stops(lines, since - _SAME_CHANGE, until)
         if len(series) - explained >= fewest:
             yield Disturbance(DisturbanceKind.REFORMING, since, round(until - since, 2))
+
+
+def _count_deliberate_stops(lines: RingLines, since: float, until: float) -> int:
+    """A node with an outdated corosync.conf also stops in an orderly way, but directly after it has joined."""
+    count = 0
+    for stop in lines.find(LogKind.COROSYNC_STOPPING, since, until):
+        # corosync can log two lines for one stop.
+        earlier = lines.find(None, stop.at - _SHORTEST_RUN, stop.at, stop.node)
+        if not any(event is not stop and event.kind in _RUN_KINDS for event in earlier):
+            count += 1
+    return count
 
 
 def _is_own_start(lines: RingLines, node: str, at: float) -> bool:

@@ -92,7 +92,7 @@ def describe_counts(stability: Stability) -> str:
             counts.append(format_count(len(found), noun))
     if found := stability.unplanned(DisturbanceKind.REFORMING):
         counts.append(f"constant membership changes for {format_age(sum(item.seconds or 0.0 for item in found))}")
-    if stops := [item for item in stability.disturbances if item.kind is DisturbanceKind.ABSENCE and item.is_planned]:
+    if stops := _requested_stops(stability):
         counts.append(format_count(len(stops), "requested stop"))  # the node may have failed to come back
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
@@ -100,6 +100,17 @@ def describe_counts(stability: Stability) -> str:
     period = "Last hour" if seconds >= _WHOLE_HOUR else f"Last hour, {format_age(seconds)} observed"
     limit = "" if stability.logs_links else " Link failures are unknown, because syslog_priority is notice."
     return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}.{limit}"
+
+
+def _requested_stops(stability: Stability) -> list[Disturbance]:
+    """A node that is back before its fencing is confirmed stops itself. That is a part of the fencing."""
+    losses = [item for item in stability.unplanned(DisturbanceKind.TOKEN_LOST) if item.explained_by in _OF_NODES]
+    stops = []
+    for item in stability.disturbances:
+        is_fenced = any(loss.nodes == item.nodes and loss.has_led_to(item) for loss in losses)
+        if item.kind is DisturbanceKind.ABSENCE and item.is_planned and not is_fenced:
+            stops.append(item)
+    return stops
 
 
 def _all_or(nodes: Sequence[str]) -> str:

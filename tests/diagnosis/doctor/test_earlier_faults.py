@@ -12,6 +12,7 @@ from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
+from corotui.diagnosis.doctor.checks.latency import latency_high
 from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
@@ -99,3 +100,15 @@ async def test_decryption_error_for_another_sender_is_no_suspect_for_a_silent_dr
     log(nodes["node3"], *((age, text) for age in range(8, -1, -1) for text in messages))
     (drop,) = [finding for finding in await findings(nodes) if finding.code == "silent-drop"]
     assert "PK11" not in " ".join([drop.what, *(item.text for item in drop.evidence)])
+
+
+@pytest.mark.parametrize(("carrier_changes", "count"), [(2, 1), (12, 0)])
+async def test_latency_after_a_lost_carrier_does_not_hide_the_flapping(nodes, carrier_changes: int, count: int) -> None:
+    context = await context_with(nodes, *flaps("node2"))
+    node = context.node("node2")
+    first = node.facts.interfaces[0]
+    interfaces = (replace(first, carrier_changes=2), replace(first, name="eth9", carrier_changes=carrier_changes))
+    before = {(1, 0): {"latency_samples": 96, "latency_ave": 20_000}}
+    after = {(1, 0): {"latency_samples": 100, "latency_ave": 39_200}}
+    node = replace(node, facts=replace(node.facts, interfaces=interfaces), counters=before, counters_later=after)
+    assert len(list(latency_high(replace(context, nodes=(node,))))) == count

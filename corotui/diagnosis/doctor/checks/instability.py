@@ -13,6 +13,7 @@ from corotui.diagnosis.doctor.checks.shared.traffic import are_disconnected
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.monitor.health import flapping_now
 from corotui.monitor.stability.model import (
     MANY_FAILURES,
     Disturbance,
@@ -79,7 +80,7 @@ def _lost_node(
     if absences or losses:
         why = "A node drops out if its network, machine or corosync does not respond within the token timeout."
     if crashes:
-        sentences.append(f"corosync crashed on {name} {_when(crashes)} and is running again.")
+        sentences.append(f"{name} was lost {_when(crashes)} after a crash of corosync, and has rejoined.")
     if absences:
         sentences.append(f"{name} dropped out of the cluster {_when(absences)} and has rejoined.")
     if losses:
@@ -129,6 +130,11 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
         return
     for link in stability.flapping if stability else ():
         yield _flapping_link(context, link)
+
+
+def has_flapping_carrier(context: DiagnosisContext, link: int) -> bool:
+    """True if a link keeps failing, and an interface keeps losing its carrier."""
+    return link in flapping_now(context.ring) and any(map(_has_flapping_interface, context.nodes))
 
 
 def _has_flapping_interface(node: NodeEvidence) -> bool:

@@ -8,6 +8,7 @@ from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_latency
 from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.checks.instability import has_flapping_carrier
 from corotui.diagnosis.doctor.checks.shared.traffic import STATS, are_disconnected
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -54,6 +55,8 @@ def latency_high(context: DiagnosisContext) -> Iterator[Finding]:
     slow = {ends: values for ends, values in measured.items() if min(values.values()) >= _HIGH_MS}
     links = {node.view.ends(link) for node in context.nodes for link in node.view.links}
     for outage in link_outages(slow, links):
+        if has_flapping_carrier(context, outage.link):
+            continue  # each time the carrier returns, the first pings wait for ARP
         pairs = sorted(outage.pairs)
         worst = max(latency for ends in pairs for latency in slow[ends].values())
         is_apart = any(are_disconnected(context, *ends[1:]) for ends in pairs)
