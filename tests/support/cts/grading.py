@@ -12,6 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from corotui.cluster.phrasing import format_clock
 from tests.support.cts.recordings import Run, Step, View, load_run
 from tests.support.cts.statements import false_statements, is_named
 from tests.support.cts.truth import Act, Action, Sign, Truth
@@ -20,6 +21,8 @@ Document = Mapping[str, Any]
 _LOOKBACK = 1800.0
 """The recorded logs reach an hour back. An incident near their start may have lost its first lines."""
 _HOUR = 3600.0
+_SPLIT = 60.0  # seconds from a cut until the cluster has formed again
+_SEVERE = ("token-lost", "quorum-lost", "reforming", "all-down")
 _FAULTS = (Act.KILL, Act.FENCE, Act.FAIL, Act.CUT, Act.FREEZE)
 
 
@@ -105,6 +108,20 @@ def _alarms(run: Run, truth: Truth, number: int) -> Iterator[str]:
             supported = {"incident": has_faults, "lost-lately": is_shaky}
             if finding["severity"] in ("error", "warning") and not supported.get(finding["code"], False):
                 yield f"{view}: {finding['code']}: {finding['what']}"
+        if view is View.STATUS:
+            yield from _false_disturbances(truth, step, answer.document["stability"]["disturbances"])
+
+
+def _false_disturbances(truth: Truth, step: Step, disturbances: Sequence[Document]) -> Iterator[str]:
+    """A cut makes the ring unstable for an hour, which must not excuse what the following tests add to that."""
+    for item in disturbances:
+        at = item["at"]
+        if at < step.began or item["kind"] not in _SEVERE or item["is_planned"] or item.get("explained_by"):
+            continue
+        if not (
+            truth.acts(Act.CUT, at - _SPLIT, at + _SPLIT) or truth.has_spurious_token_loss(at - _SPLIT, at + _SPLIT)
+        ):
+            yield f"status: {item['kind']} at {format_clock(at)} counts as unexplained"
 
 
 def _changed_causes(run: Run, number: int) -> Iterator[str]:
