@@ -52,8 +52,9 @@ def examined_incidents(
     return with_recent(selection.incident, scheduled[-_MAX_REPLAYED:])
 
 
-def print_incidents(selection: Selection, question: Question, args: argparse.Namespace, out: Output) -> int:
+def print_incidents(selection: Selection, args: argparse.Namespace, out: Output) -> int:
     """Explain the selected incident, list the others, and write the file of --output."""
+    question = selection.question
     report = selection.report
     selected = selection.incident
     subjects = [name or '""' for name in (args.service, question.node) if name is not None]
@@ -72,9 +73,9 @@ def print_incidents(selection: Selection, question: Question, args: argparse.Nam
     scope += " in these logs" if report.since is None else f" since {format_datetime(report.since)}"
     gaps = out.gap_lines()
     if selected is None or args.verbose or args.lines:
-        out.lines(*full_answer(selection, question, scope, args))
+        out.lines(*full_answer(selection, scope, args))
     else:
-        out.lines(*short_answer(selection, question, scope, out, lists_all=args.planned, below=gaps))
+        out.lines(*short_answer(selection, scope, out, lists_all=args.planned, below=gaps))
         if selection.unexplained is None:
             out.info("Use -v for the timeline and all details, and --incident N for another incident.")
         else:

@@ -25,8 +25,8 @@ from corotui.diagnosis.incidents.presentation import (
     silence_notes,
     start_text,
 )
-from corotui.diagnosis.incidents.selection import Question, Selection
-from corotui.diagnosis.incidents.selection_text import lead_text, leading_link
+from corotui.diagnosis.incidents.selection import Selection
+from corotui.diagnosis.incidents.selection_text import lead_paragraphs, leading_link
 from corotui.diagnosis.incidents.time_text import format_tenths
 from corotui.stack.logs.model import LogEvent
 
@@ -39,11 +39,12 @@ _LABEL_WIDTH = 10
 
 
 def short_answer(
-    selection: Selection, question: Question, scope: str, out: Output, *, lists_all: bool, below: Sequence[str]
+    selection: Selection, scope: str, out: Output, *, lists_all: bool, below: Sequence[str]
 ) -> list[list[str]]:
     """Return the paragraphs of an answer that fits one screen, together with the lines `below` it."""
     incident = selection.explained
-    lead, notes = _lead_and_notes(selection, question)
+    lead = list(map(Prose, lead_paragraphs(selection)))
+    notes = _notes(selection)
     free = _SCREEN - sum(map(out.rows_needed, (*lead, *notes, *below))) - 1
 
     def listing(most: int) -> list[str]:
@@ -61,19 +62,14 @@ def short_answer(
     return [[*lead, *explanation], [*listing(most), *notes]]
 
 
-def _lead_and_notes(selection: Selection, question: Question) -> tuple[list[str], list[str]]:
-    """Return the lines above the incident, and those below the list."""
+def _notes(selection: Selection) -> list[str]:
+    """Return the lines below the list."""
     report = selection.report
-    lead = _lead(selection)
     notes: list[str] = []
     links = list(report.link_failures)
-    if (at := question.at) is not None:
+    if (at := selection.question.at) is not None:
         links.sort(key=lambda item: max(item.first - at.start, at.start - item.last))
-    if (first := leading_link(selection)) is not None:
-        lead.append(Prose(link_sentence(first).text))
-        if selection.explained is not None:
-            lead.append("")
-    elif links:
+    if links and leading_link(selection) is None:
         # The diagnosis of an earlier link failure takes several lines, and answers another question.
         is_earlier = at is None and selection.incident is not None and links[0].last < selection.incident.start
         notes.append(Prose(link_failures_text(links[0]) if is_earlier else link_sentence(links[0]).text))
@@ -81,12 +77,7 @@ def _lead_and_notes(selection: Selection, question: Question) -> tuple[list[str]
         notes.append(f"-v lists the failures of {format_count(further, 'more link')}.")
     if incomplete := [logs.node for logs in report.nodes if logs.gaps or not logs.sources]:
         notes.append(f"-v shows what is missing or assumed in the logs of {format_list(incomplete, most=2)}.")
-    return lead, notes
-
-
-def _lead(selection: Selection) -> list[str]:
-    lead = lead_text(selection)
-    return [Prose(lead)] if lead else []
+    return notes
 
 
 def _short_summary(incident: Incident, most: int) -> list[str]:
@@ -116,11 +107,12 @@ def _dispensable(sentences: Sequence[text.Sentence]) -> list[text.Sentence]:
     return [sentence for sentence in sentences if id(sentence) not in failures.values()]
 
 
-def full_answer(selection: Selection, question: Question, scope: str, args: argparse.Namespace) -> list[list[str]]:
+def full_answer(selection: Selection, scope: str, args: argparse.Namespace) -> list[list[str]]:
     """Return the paragraphs with the timeline, all incidents and links, and the logs that were read."""
     report = selection.report
     incident = selection.incident
-    paragraphs = [_lead(selection)]
+    question = selection.question
+    paragraphs: list[list[str]] = [[Prose(line) for line in lead_paragraphs(selection) if line]]
     if incident is not None:
         paragraphs += _explanation(incident, selection, show_lines=args.lines)
     elif question.at is not None:

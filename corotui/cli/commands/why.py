@@ -49,7 +49,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         else:
             query_state = partial(workflow.status.query, probes=True)
             report, present = await workflow.incidents.find_with_present(since, focus, query_state)
-    return print_incidents(select(report, question, present), question, args, out)
+    return print_incidents(select(report, question, present), args, out)
 
 
 async def _node_name(workflow: Workflow, written: str) -> str:

@@ -55,7 +55,7 @@ def why(args: argparse.Namespace, out: Output) -> int:
         incidents = verify_in_files(paths, index, incidents)
     if not report.incidents and question.since is None and not out.json:
         _print_errors(errors, out)
-    return print_incidents(select(report.updated(incidents), question), question, args, out)
+    return print_incidents(select(report.updated(incidents), question), args, out)
 
 
 def _print_errors(collected: ErrorCollector, out: Output) -> None:

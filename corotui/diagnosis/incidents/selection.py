@@ -66,6 +66,7 @@ class SelectedBy(StrEnum):
 class Selection:
     """The answer to a question."""
 
+    question: Question
     report: IncidentReport
     """It has only the incidents of the requested node and resources."""
     incident: Incident | None
@@ -92,7 +93,7 @@ def select(report: IncidentReport, question: Question = PLAIN_QUESTION, present:
     incidents = requested.incidents
     unfinished = _among(unfinished, incidents)
     if question.names_incident:
-        return Selection(requested, _named(incidents, question), SelectedBy.REQUEST, present, unfinished)
+        return Selection(question, requested, _named(incidents, question), SelectedBy.REQUEST, present, unfinished)
     candidates = _begun_since(incidents, question.since) or incidents
     incident = _present_incident(_among(unfinished, candidates), candidates)
     reason = SelectedBy.PRESENT
@@ -105,8 +106,8 @@ def select(report: IncidentReport, question: Question = PLAIN_QUESTION, present:
     elif incident is None:
         incident = _latest(candidates)
         reason = SelectedBy.RECENCY
-    selection = Selection(requested, incident, reason, present, unfinished)
-    return replace(selection, unexplained=_unexplained_fault(report, question, selection))
+    selection = Selection(question, requested, incident, reason, present, unfinished)
+    return replace(selection, unexplained=_unexplained_fault(report, selection))
 
 
 def _among(chosen: Sequence[Incident], incidents: Sequence[Incident]) -> tuple[Incident, ...]:
@@ -139,6 +140,10 @@ def _begun_since(incidents: Sequence[Incident], since: float | None) -> list[Inc
     return [incident for incident in incidents if since is None or last_onset(incident) >= since]
 
 
+def _last_failure(incidents: Sequence[Incident]) -> float:
+    return max((last_onset(incident) for incident in incidents if severity_of(incident).is_failure), default=0.0)
+
+
 def _lasting(incidents: Sequence[Incident], present: Present | None) -> tuple[Incident, ...]:
     """Return the incidents that have not ended, the most urgent first, and then the latest."""
     ranked = []
@@ -147,7 +152,9 @@ def _lasting(incidents: Sequence[Incident], present: Present | None) -> tuple[In
         if incident is not None:
             ranked.append((problem.urgency, last_onset(incident), incident))
     if present is not None:
-        ranked += [(0, last_onset(item), item) for item in incidents if is_recurring(item, present.at)]
+        # A loop may have been repaired since its last round, so it does not hide a later failure.
+        newest = _begun_since(incidents, _last_failure(incidents))
+        ranked += [(0, last_onset(item), item) for item in newest if is_recurring(item, present.at)]
     if present is None or not present.is_complete:
         ranked += [(0, last_onset(incident), incident) for incident in _with_open_outage(incidents)]
     ranked.sort(key=lambda entry: entry[:2], reverse=True)
@@ -157,13 +164,13 @@ def _lasting(incidents: Sequence[Incident], present: Present | None) -> tuple[In
 def _with_open_outage(incidents: Sequence[Incident]) -> list[Incident]:
     """In the logs, a resource that was given up looks like an outage. So only the last day's failures count."""
     failures = [incident for incident in incidents if severity_of(incident).is_failure]
-    last_day = _begun_since(failures, max(map(last_onset, failures), default=0.0) - DAY)
+    last_day = _begun_since(failures, _last_failure(failures) - DAY)
     return [item for item in last_day if any(outage.ending is DowntimeEnding.ONGOING for outage in item.downtimes)]
 
 
 def _present_incident(unfinished: Sequence[Incident], incidents: Sequence[Incident]) -> Incident | None:
     """A node that is stopped for a week of repairs does not hide the failures of that week."""
-    failed_at = max((last_onset(item) for item in incidents if severity_of(item).is_failure), default=0.0)
+    failed_at = _last_failure(incidents)
     for incident in unfinished:
         if not severity_of(incident).is_deliberate or last_onset(incident) >= failed_at:
             return incident
@@ -209,8 +216,9 @@ def _subjects(incident: Incident) -> set[str]:
     return _affected_nodes(incident) | affected_resources(incident)
 
 
-def _unexplained_fault(report: IncidentReport, question: Question, selection: Selection) -> PresentProblem | None:
+def _unexplained_fault(report: IncidentReport, selection: Selection) -> PresentProblem | None:
     """Return the most urgent fault, unless the selected incident can be its origin."""
+    question = selection.question
     if selection.present is None or question.since is not None:
         return None
     incident = selection.incident

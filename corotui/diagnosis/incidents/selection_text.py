@@ -5,6 +5,7 @@ from __future__ import annotations
 from corotui.cluster.phrasing import format_age, format_clock, format_date, format_datetime
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LinkFailures
 from corotui.diagnosis.incidents.present import is_recurring, last_onset
+from corotui.diagnosis.incidents.presentation import link_sentence
 from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_at
 from corotui.diagnosis.incidents.severity import severity_of
 
@@ -12,23 +13,33 @@ _NO_INCIDENT = "No incident was found for"
 _SEE_DOCTOR = "Run `corotui doctor` for the next step."
 
 
-def lead_text(selection: Selection) -> str:
-    """Return the sentences that precede the incident, or "" if the present state is not known."""
+def lead_paragraphs(selection: Selection) -> list[str]:
+    """Return what precedes the incident: the present state if it is known, and a link that is the better answer."""
     present = selection.present
-    if present is None:
-        return ""
-    sentences = [f"Now: {present.summary}."]
-    if selection.unexplained is not None:
-        sentences.append(f"{_NO_INCIDENT} that.")
-    elif selection.incident is not None:
-        sentences.append(_standing_text(selection, selection.incident, present.at))
-    if present.problems or selection.lasting:
-        sentences.append(_SEE_DOCTOR)
-    return " ".join(sentences)
+    incident = selection.explained
+    link = leading_link(selection)
+    first = []
+    standing = ""
+    if present is not None:
+        first.append(f"Now: {present.summary}.")
+        if selection.unexplained is not None:
+            first.append(f"{_NO_INCIDENT} that.")
+        elif incident is not None:
+            standing = _standing_text(selection, incident, present.at)
+        if standing and link is None:
+            first.append(standing)
+        if present.problems or selection.lasting:
+            first.append(_SEE_DOCTOR)
+    paragraphs = [" ".join(first)] if first else []
+    if link is not None:
+        paragraphs.append(link_sentence(link).text)
+    if link is not None and incident is not None:
+        paragraphs += ["", standing] if standing else [""]
+    return paragraphs
 
 
 def console_lead_text(selection: Selection, now: float) -> str:
-    """Like `lead_text`, below a header that shows the state."""
+    """Return the sentences that precede the incident, below a header that shows the state."""
     if selection.unexplained is not None:
         return f"{_NO_INCIDENT} the present problem ({selection.unexplained.text}). {_SEE_DOCTOR}"
     if selection.present is None or selection.incident is None:
@@ -38,7 +49,7 @@ def console_lead_text(selection: Selection, now: float) -> str:
 
 
 def saved_lead_text(selection: Selection) -> str:
-    """Like `lead_text`, for a file that is read later."""
+    """Return the present state for a file, which is read later."""
     present = selection.present
     if present is None:
         return ""
@@ -70,6 +81,8 @@ def leading_link(selection: Selection) -> LinkFailures | None:
     latest = max(failed, key=lambda item: item.last, default=None)
     incident = selection.incident
     if latest is None or incident is None or selection.reason in (SelectedBy.REQUEST, SelectedBy.PRESENT):
+        return None
+    if selection.question.resources is not None:
         return None
     if selection.unexplained is not None:
         return latest if selection.unexplained.is_link else None

@@ -139,6 +139,8 @@ def test_loop_is_present_between_its_rounds_and_hides_nothing_that_began_meanwhi
     for seconds, reason in ((700, SelectedBy.PRESENT), (HOUR, SelectedBy.RECENCY)):
         selection = select(report, present=present_of(ring(), START + seconds))
         assert (selection.incident.loop, selection.reason) == (loop, reason)
+    later = replace(report, incidents=(report.incidents[0], replace(other, start=START + 650, end=START + 690)))
+    assert select(later, present=present_of(ring(), START + 700)).incident.loop is None
     assert select(report, Question(at=PastPeriod(START + 380, 1))).incident is other
     assert select(report, Question(at=PastPeriod(START + 310, 1))).incident.loop is loop
 
