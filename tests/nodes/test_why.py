@@ -11,7 +11,7 @@ import pytest
 
 from corotui.practice import PracticeCluster
 from tests.support.nodes.cli_runner import corotui, directory, document
-from tests.support.nodes.ring_setup import inside
+from tests.support.nodes.ring_setup import inside, wait_for_members
 
 pytestmark = pytest.mark.nodes
 
@@ -38,6 +38,22 @@ def test_restart_is_reported_with_its_user_and_a_forged_line_is_ignored(ring: Pr
         "ec2-user",
     )
     assert not any(incident["fencings"] for incident in answer["incidents"] if incident["start"] >= began - 1)
+
+
+def test_plain_question_is_about_the_present_problem_and_then_about_the_latest(
+    ring: PracticeCluster, tmp_path: Path
+) -> None:
+    path = directory(ring, tmp_path / "db")
+    inside(ring, "node3", "systemctl stop corosync")
+    try:
+        wait_for_members(ring, {"node1": 2})
+        during = document(corotui("why", path, "--json"))
+    finally:
+        inside(ring, "node3", "systemctl reset-failed corosync; systemctl start corosync")
+    assert (during["selected_by"], during["incidents"][during["selected"]]["nodes"]) == ("present", ["node3"])
+    wait_for_members(ring, {"node1": 3, "node2": 3, "node3": 3})
+    after = document(corotui("why", path, "--json"))
+    assert (after["selected_by"], after["present"]["problems"]) == ("recency", [])
 
 
 def test_log_file_is_read_if_the_journal_is_volatile(ring: PracticeCluster, tmp_path: Path) -> None:

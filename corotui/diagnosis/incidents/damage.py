@@ -87,12 +87,12 @@ class DamageFinder:
             event = entry.event
             if event.kind in _FAILURES and not event.ok and event.resource and entry.at >= incident.start:
                 last_failures[event.resource, event.target] = event
-        with_outage = {downtime.resource for downtime in incident.downtimes}
         for (resource, node), failure in last_failures.items():
             action = "promote" if failure.action == "promote" else "start"
             back = self._next_success(resource, action, failure.at, node)
             yield _damage(DamageKind.INSTANCE, incident, back, instance_subject(resource, node))
-            if resource not in with_outage:
+            outages = [downtime for downtime in incident.downtimes if downtime.resource == resource]
+            if all(outage.end is not None and outage.end < failure.at for outage in outages):
                 yield _damage(DamageKind.SERVICE, incident, self._next_success(resource, action, failure.at), resource)
 
     def _next_success(self, resource: str, action: str, after: float, node: str = "") -> float:
