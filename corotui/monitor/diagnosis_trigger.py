@@ -35,6 +35,8 @@ def symptoms_of(ring: Ring) -> Symptoms:
     flapping = flapping_now(ring)
     if flapping:  # one symptom, whether its paths are up or down at this moment
         symptoms.add(HealthProblem(HealthKind.UNSTABLE, " ".join(map(str, sorted(flapping)))))
+    for node in ring.stability.leaving if ring.stability else ():  # also while it is a member
+        symptoms.add(HealthProblem(HealthKind.UNSTABLE, node=node))
     if flapping and all(summary.link in flapping or summary.connected == summary.paths for summary in ring.links):
         intended.add(HealthKind.LINK)
     for problem in health.problems:

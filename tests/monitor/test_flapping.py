@@ -82,3 +82,11 @@ def test_lasting_fault_is_diagnosed_soon_however_many_faults_came_before() -> No
         if schedule.start_for_change(frozenset({HealthProblem(HealthKind.VOTES, str(now))}), now):
             break
     assert any(schedule.start_for_change(lasting, later) for later in range(now + 1, now + 10))
+
+
+@pytest.mark.parametrize(("ages", "is_loop"), [((40, 25, 10), True), ((100, 85, 70), False), ((200, 100, 10), False)])
+def test_node_that_keeps_being_restarted_is_a_symptom_while_it_is_a_member(ages: tuple, is_loop: bool) -> None:
+    stops = [Disturbance(DisturbanceKind.ABSENCE, NOW - age, 3, ("node2",), is_planned=True) for age in ages]
+    ring = with_past(RING, NOW, *stops)
+    assert ring.stability.is_unstable is is_loop
+    assert [symptom.node for symptom in symptoms_of(ring)] == ["node2"] * is_loop

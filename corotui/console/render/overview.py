@@ -88,7 +88,8 @@ def render_problems(
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if rows or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles):
         return rows  # the past must not seem to explain a present trouble
-    if not flapping_now(ring):
+    is_recurring = bool(flapping_now(ring) or (ring.stability is not None and ring.stability.leaving))
+    if not is_recurring:
         rows += _render_no_failure(ring, context)
     if ring.stability is not None and ring.stability.is_unstable:
         rows += context.text(describe_counts(ring.stability), style="needs", first=mark("needs"))

@@ -12,12 +12,14 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, lasting
 from corotui.monitor.json_form import TRANSIENT
+from corotui.monitor.stability.recurrence import is_overdue
 
 RECENT: Final = 3600.0
 """The seconds for which a disturbance counts for the state of the cluster."""
 WEEK: Final = 7 * 86400.0
 MANY_FAILURES: Final = 3
 """The number of failures in an hour that shows a recurring fault."""
+_LOOP = 60.0  # seconds within which that many departures of one node are a loop
 USUAL_TIMEOUT: Final = 3.0
 """The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
 
@@ -340,6 +342,27 @@ class Stability:
                 departures.append(item)
         return departures
 
+    def departure_times(self, node: str) -> list[float]:
+        """Return when a node left, for any reason. A daemon that is back within the timeout costs only the token."""
+        absences = [item for item in self.disturbances if item.kind is DisturbanceKind.ABSENCE and item.node == node]
+        times = [absence.at for absence in absences]
+        for loss in self.unplanned(DisturbanceKind.TOKEN_LOST):
+            has_died = loss.node == node and loss.cause is DisturbanceCause.NO_RESPONSE
+            if has_died and not any(map(loss.has_led_to, absences)):
+                times.append(loss.at)
+        return sorted(times)
+
+    @property
+    def leaving(self) -> list[str]:
+        """The nodes that keep leaving and rejoining within a minute, even in an orderly way."""
+        recent = [item for item in self.disturbances if item.at >= self.until - 2 * _LOOP]
+        nodes = []
+        for node in sorted({item.node for item in recent if item.node}):
+            times = self.departure_times(node)[-MANY_FAILURES:]
+            if len(times) == MANY_FAILURES and times[-1] - times[0] < _LOOP and not is_overdue(times, self.until):
+                nodes.append(node)
+        return nodes
+
     @property
     def crashing(self) -> dict[str, int]:
         """The number of crashes of each node on which corosync keeps crashing."""
@@ -354,7 +377,7 @@ class Stability:
     @property
     def is_unstable(self) -> bool:
         """True if the hour had an unexplained loss of the token or of quorum, or something that kept failing."""
-        return bool(self.unexplained(*_SEVERE) or self.flapping or self.crashing)
+        return bool(self.unexplained(*_SEVERE) or self.flapping or self.crashing or self.leaving)
 
     @property
     def longest_wait(self) -> Disturbance | None:

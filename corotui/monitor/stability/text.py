@@ -49,6 +49,8 @@ def count_losses(number: int) -> str:
 
 def describe_instability(stability: Stability) -> str:
     """Return a phrase such as "2 token losses in the last hour", about the worst sign of an unstable ring."""
+    for node in stability.leaving:
+        return f"{node} keeps leaving the cluster"
     for link in stability.flapping:
         if link.is_ongoing:  # it takes the place of "paths down"
             return f"{describe_links(link)} keeps failing"

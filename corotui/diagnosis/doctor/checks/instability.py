@@ -17,7 +17,6 @@ from corotui.monitor.health import flapping_now
 from corotui.monitor.stability.model import (
     MANY_FAILURES,
     Disturbance,
-    DisturbanceCause,
     DisturbanceKind,
     FlappingLink,
     KnownCause,
@@ -60,12 +59,8 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def departure_times(stability: Stability, node: str) -> list[float]:
-    """Return when a node left. A daemon that crashes and is back within the timeout costs only the token."""
-    own = [item for item in stability.disturbances if item.node == node]
-    absences = [item for item in own if item.kind is DisturbanceKind.ABSENCE]
-    losses = [item for item in stability.unplanned(DisturbanceKind.TOKEN_LOST) if item.node == node]
-    crashes = [item for item in losses if item.cause is DisturbanceCause.NO_RESPONSE]
-    return sorted(item.at for item in (*absences, *crashes) if item in absences or not _has_led_to(item, absences))
+    """Return when a node left."""
+    return stability.departure_times(node)
 
 
 def _has_led_to(loss: Disturbance, absences: Sequence[Disturbance]) -> bool:

@@ -2,19 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import pairwise
-
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
-
-GRACE = 10.0
-"""Seconds by which a repetition may be late."""
-
-
-def is_overdue(times: Sequence[float], now: float) -> bool:
-    """True if something that happened at these times, at least twice, should have happened again by now."""
-    pause = max(later - earlier for earlier, later in pairwise(times[-3:]))
-    return now - times[-1] > 1.5 * pause + GRACE
+from corotui.monitor.stability.recurrence import GRACE as GRACE
+from corotui.monitor.stability.recurrence import is_overdue as is_overdue
 
 
 def disturbed_by_node(context: DiagnosisContext, node: str) -> tuple[str, ...]:
