@@ -37,8 +37,8 @@ _INSTALLATION = 300.0  # seconds from unpacking a package until its scripts rest
 _FENCE = regex(r"stonith_admin |stonith (?:fence|confirm)|node fence|sbd .*message")
 _RESOURCE = regex(r"\b(?:pcs|crm) .*\b(?:resource|standby)\b|crm_resource |crm_standby|ha-manager ")
 _ERROR_TO_STOP = 10.0  # seconds from a fatal error until Pacemaker has stopped itself and corosync
-_PROMPT_RESTART = 30.0  # seconds; after that, a stop and a start are separate
-_LONGEST_RESTART = 600.0  # the same if a command has asked for a restart
+_PROMPT_RESTART = 10.0  # seconds; after that, a stop and a start are separate
+_LONGEST_RESTART = 600.0  # the same after a logged command
 _DAEMON = regex(r"\b(?:corosync|pacemakerd|pacemaker-[a-z]+)\b")
 _KILL = regex(r"\b(?:p?kill|killall)\b")
 _KILL_NODE = regex(r"cfgtool .*-k|dlm_tool .*kick")
@@ -164,12 +164,12 @@ def _stopped_nodes(stops: Sequence[LogEvent]) -> list[str]:
 
 
 def _is_restart(index: EventIndex, stops: Sequence[LogEvent], node: str, daemon: str, command: LogEvent | None) -> bool:
-    """True if a daemon has started again promptly, or because the command or corotui's change asked for it."""
+    """True if a daemon has started again soon, and not only after corotui's change had ended."""
     own = [stop for stop in stops if stop.node == node]
     start = next(index.following(STARTED[daemon], own[0].at, node), None)
     if start is None:
         return False
-    if command is None or is_mere_stop(command.detail):
+    if command is None:
         return start.at - own[-1].at <= _PROMPT_RESTART
     if command.kind is LogKind.COROTUI_CHANGE and node == command.node:
         return corotui_change(index, node, start.at) == command and start.at - own[-1].at <= _LONGEST_RESTART

@@ -11,7 +11,6 @@ from dataclasses import replace
 from itertools import pairwise
 from math import inf
 
-from corotui.cluster.extent import belongs_to, lasting
 from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.evidence import Silence, instance_subject
 from corotui.diagnosis.incidents.index import EventIndex
@@ -50,7 +49,7 @@ def service_downtime(index: EventIndex, outage: TrackedOutage) -> Downtime | Non
         may_be_clone=kind is ResourceType.UNKNOWN and bool(outage.node),
         evidence=tuple(outage.evidence[:_MAX_EVIDENCE]),
     )
-    if removal := _removal(index, outage):
+    if removal := outage.removal(index, min(attempt.at if attempt else inf, outage.contradicted_at)):
         end = max(removal.at, proven)
         downtime = replace(downtime, end=end, ending=DowntimeEnding.REMOVED, evidence=(*downtime.evidence, removal))
         downtime = replace(downtime, at_least=max(0.0, min(end, observed_until) - proven))
@@ -78,16 +77,6 @@ def _ran_there_too(index: EventIndex, outage: TrackedOutage, node: str, proven: 
         if event.resource == outage.resource and (event.action == "start" or event.target == node):
             return event.action == "stop" and bool(event.ok)
     return False
-
-
-def _removal(index: EventIndex, outage: TrackedOutage) -> LogEvent | None:
-    """Return the line which shows that the resource was deleted before it started again."""
-    until = min(outage.attempt.at if outage.attempt else inf, outage.contradicted_at)
-    for extent, event in index.removals.get(outage.resource, ()):
-        is_brief = until - max(event.at, outage.noticed) <= _ONE_REACTION
-        if belongs_to(lasting(outage.noticed, until), extent) and not is_brief:
-            return event
-    return None
 
 
 def with_verified_removals(incident: Incident) -> Incident:

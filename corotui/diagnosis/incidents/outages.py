@@ -13,6 +13,7 @@ from heapq import merge
 from math import inf
 
 from corotui.classes import dataclass
+from corotui.cluster.extent import belongs_to, lasting
 from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.node_failures import NodeFailure
@@ -55,6 +56,14 @@ class TrackedOutage:
     """True if a new, unpromoted instance has been started on `node`."""
     contradicted_at: float = inf
     """When the resource was seen running again, if the logs lack its start."""
+
+    def removal(self, index: EventIndex, until: float) -> LogEvent | None:
+        """Return the line which shows that the resource was deleted before a time, and not just replaced."""
+        for extent, line in index.removals.get(self.resource, ()):
+            is_replacement = until - max(line.at, self.noticed) <= _HANDOVER
+            if belongs_to(extent, lasting(self.noticed, until)) and not is_replacement:
+                return line
+        return None
 
 
 @dataclass(slots=True)
@@ -102,6 +111,10 @@ class _Service:
     def add(self, event: LogEvent, node_failure: NodeFailure | None) -> None:
         """Apply an event about this resource. `node_failure` is the failure of its target, if that has just failed."""
         self._expire(event.at)
+        is_start = event.action in ("start", *self._begins) and event.kind is not LogKind.OPERATION_FAILED
+        if is_start and self.current is not None and self.current.removal(self.index, event.at):
+            self.current.contradicted_at = event.at  # this is a new resource with the same name
+            self.current = None
         if event.kind in _PLACEMENT_KINDS:
             self._placed(event, node_failure)
             if self.current is not None and event.action in ("move", "recover", "restart", "promote"):
@@ -255,11 +268,16 @@ class _Service:
         outage = self.current
         if outage is not None and outage.attempt is None:
             outage.attempt = event
-        elif outage is not None and outage.attempt is not None and not _is_same_start(outage.attempt, event):
+        elif outage is not None and outage.attempt is not None and not self._is_same_start(outage.attempt, event):
             self.current = None  # the result of the earlier start is not in the logs
         if self.type is ResourceType.PRIMITIVE:
             self.serving.clear()
         self._serve(event)
+
+    def _is_same_start(self, first: LogEvent, later: LogEvent) -> bool:
+        """The DC logs that it initiates a start, and the node then executes it. A clone starts on all nodes at once."""
+        is_same_instance = _destination(first) == later.target or self.type is ResourceType.CLONE
+        return is_same_instance and later.at - first.at <= _HANDOVER
 
     def _succeeded(self, event: LogEvent) -> None:
         node = event.target
@@ -284,7 +302,8 @@ class _Service:
         outage = self.current
         if outage is not None and outage.attempt is not None:
             is_logged = self.index.coverage.until(event.node, LogTopic.MANAGER, outage.attempt.at) >= event.at
-            if _is_same_start(outage.attempt, event) or (is_logged and _destination(outage.attempt) == event.target):
+            is_result = is_logged and _destination(outage.attempt) == event.target
+            if is_result or self._is_same_start(outage.attempt, event):
                 outage.recovery = event
             self.current = None
         self._serve(event)
@@ -432,11 +451,6 @@ class _Service:
 
 def _destination(event: LogEvent) -> str:
     return event.actor or event.target
-
-
-def _is_same_start(first: LogEvent, later: LogEvent) -> bool:
-    """The DC logs that it initiates a start, and the node then logs that it executes it."""
-    return _destination(first) == later.target and later.at - first.at <= _HANDOVER
 
 
 def find_outages(index: EventIndex, node_failures: Iterable[NodeFailure]) -> list[TrackedOutage]:

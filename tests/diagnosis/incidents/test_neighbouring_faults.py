@@ -139,7 +139,7 @@ def test_crash_of_another_node_is_not_the_cause_of_a_fencing() -> None:
 
 
 def test_stop_after_a_start_is_another_incident_and_no_restart() -> None:
-    together, alone = incidents(f"0 abc {STOP}\n20 b {STARTING}\n50 b {STOP}")
+    together, alone = incidents(f"0 abc {STOP}\n8 b {STARTING}\n50 b {STOP}")
     assert (together.trigger.action, together.restarted) == ("stop", ("b",))
     assert (alone.nodes, alone.trigger.action) == (("b",), "stop")
 
@@ -171,6 +171,23 @@ STOPPED_LATER = f"""
 def test_outage_ends_as_removed_only_if_the_resource_is_gone(update: tuple[str], ending: str, delay: int) -> None:
     (downtime,) = only_incident(*update, shifted(STOPPED_LATER, delay - 20)).downtimes
     assert downtime.ending == ending
+
+
+def test_resource_that_is_created_again_has_its_own_outage() -> None:
+    failure = "0 b controld Result of start operation for wiki on b: error"
+    found = incidents(failure, shifted(REMOVED, 40), shifted(ADDED, 300), shifted(failure, 301))
+    assert [[downtime.start - START for downtime in item.downtimes] for item in found] == [[0], [301]]
+    assert found[0].downtimes[0].ending == "removed"
+
+
+def test_clone_recovers_with_the_first_of_its_parallel_starts() -> None:
+    lines = ["-9 a schedulerd Actions: Stop ping:0 ( a )", "-99 abc corosync [QUORUM] Members[3]: 1 2 3"]
+    for node, done in (("a", 22), ("b", 21), ("c", 23)):
+        lines.append(f"0 {node} controld Result of stop operation for ping on {node}: ok")
+        lines.append(f"20 a controld Initiating start operation ping_start_0 on {node}")
+        lines.append(f"{done} {node} controld Result of start operation for ping on {node}: ok")
+    (downtime,) = only_incident(*lines).downtimes
+    assert (downtime.ending, downtime.end) == ("recovered", START + 21)
 
 
 def test_error_before_a_good_promotion_is_not_quoted_for_a_later_failure() -> None:

@@ -13,6 +13,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.live import seconds_ahead
 from corotui.diagnosis.incidents.model import DowntimeEnding, DowntimeKind, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.selection import select
 from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.model import LogSource
 from tests.support.fencing_logs import ISOLATED, NOT_FENCED, PLANNED_STOP
@@ -150,7 +151,7 @@ def test_failed_link_comes_before_an_orderly_stop(incident: str, is_first: bool)
     -880 c corosync [KNET  ] rx: host: 1 link: 1 is up
     """
     report = analyse(log_set(link, incident))
-    rows = render_incident(report, report.incidents[0], RenderContext(80, START))
+    rows = render_incident(select(report), report.incidents[0], RenderContext(80, START))
     assert (getattr(rows[0].about, "source", None) is report.link_failures[0]) is is_first
 
 
