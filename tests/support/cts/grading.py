@@ -101,7 +101,7 @@ def _alarms(run: Run, truth: Truth, number: int) -> Iterator[str]:
         if answer.exit_code:
             yield f"{view}: exit code {answer.exit_code}"
         for problem in answer.document["health"]["reasons"]:
-            is_true = {"unstable": is_shaky, "failed-action": has_failures}.get(problem["kind"], False)
+            is_true = {"unstable": is_shaky, "failed-earlier": has_failures}.get(problem["kind"], False)
             if not is_true:
                 yield f"{view}: {problem['kind']}: {problem['text']}"
         for finding in answer.document.get("findings", ()):
