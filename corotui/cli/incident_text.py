@@ -33,8 +33,9 @@ from corotui.stack.logs.model import LogEvent
 _MAX_LINKS = 30
 _SCREEN = 22  # lines; a hint on stderr and the shell's prompt follow
 _MAX_SUMMARY = 14
-_MIN_SUMMARY = 11
+_USUAL_SUMMARY = 11  # lines; the list gives way to these, down to its minimum
 _WANTED_ROWS = 5
+_MIN_ROWS = 2
 _LABEL_WIDTH = 10
 
 
@@ -53,8 +54,9 @@ def short_answer(
     explanation = []
     if incident is not None:
         title = wrap_prose(_title(incident, selection), _width())
-        room = free - len(title) - len(listing(_WANTED_ROWS))
-        explanation = [*title, *_short_summary(incident, min(max(room, _MIN_SUMMARY), _MAX_SUMMARY))]
+        room = free - len(title)
+        wanted = max(room - len(listing(_WANTED_ROWS)), _USUAL_SUMMARY)
+        explanation = [*title, *_short_summary(incident, min(wanted, _MAX_SUMMARY, room - len(listing(_MIN_ROWS))))]
     free -= len(explanation)
     most = len(selection.report.incidents) if lists_all else max(free, 1)
     while not lists_all and most > 1 and len(listing(most)) > free:
