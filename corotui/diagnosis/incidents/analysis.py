@@ -107,7 +107,7 @@ def _end_timelines(index: EventIndex, drafts: Sequence[Draft]) -> None:
         episode = draft.episode
         end = next_start
         if episode.signals and not episode.is_local and not episode.begins_with_stop:
-            end = min(next_of_cluster, max(next_start, index.settled_at(episode.last)))
+            end = min(next_of_cluster, max(next_start, episode.settled_at(index, episode.last)))
         draft.reacted = min(draft.reacted, end - 1e-3)
         next_start = draft.trigger.at
         if not episode.is_local or not episode.signals:

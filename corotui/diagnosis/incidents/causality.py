@@ -21,6 +21,7 @@ from corotui.diagnosis.incidents.memberships import (
     left_and_rejoined,
 )
 from corotui.diagnosis.incidents.resources import (
+    REPORTED_FAILURE,
     ResourceType,
     error_shape,
     is_same_failure,
@@ -322,9 +323,11 @@ class Causality:
 
     def _breaks_resource(self, episode: Episode, failure: LogEvent) -> bool:
         """True if what has happened to a node or its daemons can make a resource fail."""
+        if failure.action == REPORTED_FAILURE:
+            return False
         if self._index.resource_types[failure.resource] is ResourceType.NO_SERVICE:
             # Fence devices and connections to remote nodes exist only in Pacemaker's daemons.
-            return not episode.is_local or failure.target in episode.affected
+            return not episode.is_local or not episode.affected.isdisjoint((failure.target, failure.resource))
         if failure.target not in episode.affected:
             return failure.action not in ("monitor", "probe", "recover")  # it is a step of the recovery
         is_only_decided = episode.has_only(Signal.FENCE) and episode.signals[-1][1].kind in DECISION_KINDS
@@ -350,7 +353,7 @@ class Causality:
         """True if a resource fails after the recovery, or in a start that no recovery has caused."""
         if event.action == "recover" and event.resource in episode.failed_on:
             return False
-        if self._index.has_settled(episode.last, event.at):
+        if episode.settled_at(self._index, episode.last) < event.at:
             return True
         if event.action != "start" or event.resource in episode.failed_on or not episode.has_only(Signal.RESOURCE):
             return False

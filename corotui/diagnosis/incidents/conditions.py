@@ -163,6 +163,7 @@ class OpenConditions:
             self._close(Unresolved.FAILED, event.resource)
             self._close(Unresolved.UNPROMOTED, event.resource)
         elif self._is_last_line_of(event, "start"):
+            self._close(Unresolved.AWAY, event.resource)  # if it is the connection to a remote node
             self._close(Unresolved.FAILED, event.resource)
         elif event.kind is LogKind.RESOURCE_ACTION and event.action == "move":
             episode = self.owner(moment(event.at, [event.target]), (Unresolved.REACTING,))

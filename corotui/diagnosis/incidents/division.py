@@ -56,6 +56,8 @@ def _signal(index: EventIndex, event: LogEvent) -> Signal | None:
 
 def _nodes(index: EventIndex, signal: Signal, event: LogEvent) -> list[str]:
     """Return the nodes that a signal is about."""
+    if signal is Signal.RESOURCE and event.resource in index.remote_nodes:
+        return [event.target, event.resource]
     if signal in (Signal.FENCE, Signal.RESOURCE):
         return [fence_target(event)]
     if signal is Signal.LOSS:

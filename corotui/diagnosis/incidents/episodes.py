@@ -6,12 +6,14 @@ from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.diagnosis.incidents.daemons import ended_daemon, is_subdaemon
-from corotui.diagnosis.incidents.index import Reboot
+from corotui.diagnosis.incidents.index import EventIndex, Reboot
 from corotui.diagnosis.incidents.signals import Signal
+from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 QUIET = 10.0
 """Seconds within which all nodes and daemons have logged their first reaction to an event."""
+_NOTICED = 1.0  # seconds in which the DC learns of a signal
 
 
 @dataclass
@@ -52,6 +54,15 @@ class Episode:
 
     def has_only(self, signal: Signal) -> bool:
         return self._by_signal.keys() == {signal}
+
+    def settled_at(self, index: EventIndex, last: float) -> float:
+        """Return when Pacemaker had finished its reaction to the signals up to `last`, or infinity."""
+        settled = index.settled_at(last)
+        # The transition in progress may have expected the last signal, as it does the departure of a stopped node.
+        idle = next(index.following(LogKind.CLUSTER_IDLE, last + _NOTICED), None)
+        if idle is not None and index.has(LogKind.TRANSITION, self.first, last, ""):
+            settled = min(settled, idle.at)
+        return settled
 
     @property
     def is_empty(self) -> bool:

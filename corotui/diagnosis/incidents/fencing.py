@@ -36,7 +36,7 @@ _CONFIRMATIONS = (
     LogKind.SBD_MESSAGE_RECEIVED,
 )
 _RESULTS = (LogKind.FENCE_RESULT, LogKind.DLM_FENCE_RESULT)
-_WATCHDOG_SIGNS = {
+WATCHDOG_SIGNS = {
     FenceMethod.PROXMOX_WATCHDOG: (LogKind.PVE_WATCHDOG_EXPIRED, LogKind.PVE_WATCHDOG_WARNING, LogKind.PVE_LOCK_LOST),
     FenceMethod.SBD_WATCHDOG: (
         LogKind.SBD_RESET,
@@ -91,11 +91,15 @@ def _unless_abandoned(index: EventIndex, fencing: Fencing) -> Fencing:
         return fencing
     decision = fencing.evidence[-1]
     until = decision.at + _WATCHDOG_PERIOD
+    booted_by = fencing.at + _LONGEST_BOOT
+    idle = next(index.following(LogKind.CLUSTER_IDLE, decision.at + 1, decision.node), None)
+    if idle is not None and idle.at < until:
+        until = booted_by = idle.at  # nothing is pending any more, so a later boot has another reason
     silences = [
         index.coverage.silence(node, LogTopic.MANAGER, decision.at, until) for node in (decision.node, fencing.target)
     ]
     later = index.between(decision.at + 1, until, fencing.target)
-    if None in silences or not later or index.reboots_between(fencing.at, fencing.at + _LONGEST_BOOT, fencing.target):
+    if None in silences or not later or index.reboots_between(fencing.at, booted_by, fencing.target):
         return fencing
     return replace(fencing, outcome=FenceOutcome.ABANDONED, silences=tuple(filter(None, silences)))
 
@@ -265,7 +269,7 @@ def _inferred_reset(index: EventIndex, reboot: Reboot) -> Iterator[Fencing]:
     """A reset often destroys the last log lines, but the watchdog's earlier warnings can survive."""
     if reboot.last_line is None:
         return
-    for method, kinds in _WATCHDOG_SIGNS.items():
+    for method, kinds in WATCHDOG_SIGNS.items():
         signs = index.find(kinds, reboot.last_line - _WATCHDOG_PERIOD, reboot.last_line, reboot.node)
         if signs and not index.find((LogKind.QUORUM_GAINED,), signs[-1].at, reboot.last_line, reboot.node):
             at = reboot.last_line
@@ -275,7 +279,7 @@ def _inferred_reset(index: EventIndex, reboot: Reboot) -> Iterator[Fencing]:
     loss = index.latest((LogKind.QUORUM_LOST, LogKind.QUORUM_GAINED), reboot.node, reboot.last_line)
     if loss is None or loss.kind is LogKind.QUORUM_GAINED or reboot.last_line - loss.at > _WATCHDOG_PERIOD:
         return
-    for method, kinds in _WATCHDOG_SIGNS.items():
+    for method, kinds in WATCHDOG_SIGNS.items():
         if index.find(kinds):
             yield Fencing(
                 reboot.node, method, FenceOutcome.SUCCEEDED, reboot.last_line, Confidence.LIKELY, evidence=(loss,)

@@ -187,6 +187,11 @@ class EventIndex:
         return self.knows_all_nodes and len(down) > 1 and down >= set(self.nodes)
 
     @cached_property
+    def remote_nodes(self) -> set[str]:
+        """The remote and guest nodes. The resource of each one's connection has its name."""
+        return {event.target for event in self.events}.intersection(self.resource_types)
+
+    @cached_property
     def removals(self) -> dict[str, list[tuple[Extent, LogEvent]]]:
         """For each resource, the periods in which it was deleted, each with the first line that shows it."""
         return removals(self.find(REMOVAL_KINDS))

@@ -105,7 +105,9 @@ def _reaction(index: EventIndex, draft: Draft, at: float, *, is_decision: bool) 
         return None
     position = bisect_right(episode.signals, at + _SAME_RUN, key=lambda signal: signal[1].at)
     last = episode.signals[position - 1][1].at if position else at
-    if is_decision and (index.has_settled(last, at) or index.joins(last + 1e-6, at)):
+    if not episode.signals and at < episode.first:
+        return None  # no node has noticed that this one was down
+    if is_decision and (episode.settled_at(index, last) < at or index.joins(last + 1e-6, at)):
         return None
     subjects = {*(episode.affected or episode.nodes), *episode.failed_on}
     if episode.is_respawn:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf
 
 from corotui.diagnosis.incidents.episodes import QUIET, Episode
+from corotui.diagnosis.incidents.fencing import WATCHDOG_SIGNS
 from corotui.diagnosis.incidents.index import EventIndex, Reboot
 from corotui.diagnosis.incidents.memberships import UNTIL_NOTICED, next_membership
 from corotui.diagnosis.incidents.signals import Signal
@@ -58,7 +59,7 @@ def add_reboot(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> No
     involved = [episode for episode in episodes if reboot.node in episode.nodes and episode.signals]
     involved = [episode for episode in involved if episode.last >= last_line - UNTIL_NOTICED]
     booted_by = reboot.at + reboot.event.line.resolution  # a timestamp without fractions is rounded down
-    before = [episode for episode in involved if episode.first <= booted_by and _was_down(episode, reboot)]
+    before = [episode for episode in involved if episode.first <= booted_by and _was_down(index, episode, reboot)]
     # A fast boot ends before the other nodes notice that the node was gone.
     after = [
         episode
@@ -92,8 +93,20 @@ def _has_rejoined(index: EventIndex, reboot: Reboot, until: float) -> bool:
     return False
 
 
-def _was_down(episode: Episode, reboot: Reboot) -> bool:
+def _was_down(index: EventIndex, episode: Episode, reboot: Reboot) -> bool:
     """True if the node had not recovered from the episode before it booted."""
     if episode.is_local and not any(event.action == "stop" for event in episode.of(Signal.RESOURCE)):
         return False
+    if reboot.orderly is False and _has_outlived_stop(index, episode, reboot):
+        return False
     return not any(episode.last <= event.at < reboot.at for event in episode.rejoins)
+
+
+def _has_outlived_stop(index: EventIndex, episode: Episode, reboot: Reboot) -> bool:
+    """True if a node kept running after an orderly stop, and has no watchdog that could have reset it for that."""
+    if not episode.begins_with_stop or episode.of(Signal.FENCE) or episode.of(Signal.CRASH):
+        return False
+    is_stopped = any(stop.node == reboot.node for stop in episode.of(Signal.STOP))
+    if not is_stopped or (reboot.last_line or -inf) <= episode.last + QUIET:
+        return False
+    return not any(index.latest(kinds, "", reboot.at) for kinds in WATCHDOG_SIGNS.values())

@@ -15,13 +15,15 @@ from corotui.stack.logs.model import LogEvent
 from corotui.stack.logs.parser import duration_seconds
 
 PROMOTED_ROLES = ("Promoted", "Master")
+REPORTED_FAILURE = "asyncmon"
+"""The operation that Pacemaker records for `crm_resource --fail`."""
 FAILURE_KINDS = (
     *(LogKind.OPERATION_RESULT, LogKind.OPERATION_FAILED),
     *(LogKind.PACEMAKER_STOPPING, LogKind.PACEMAKER_STARTED, LogKind.BOOT),
 )
 """The kinds of the events from which `new_failures` finds all failures."""
 _PROMOTABLE_ROLES = (*PROMOTED_ROLES, "Unpromoted", "Slave")
-_ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from"})
+_ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from", REPORTED_FAILURE})
 _FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
 _BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
 _RESOURCE_REASON = regex(r"failed there|resource failure")

@@ -38,7 +38,7 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     Unknown,
 )
-from corotui.diagnosis.incidents.resources import shared_failures
+from corotui.diagnosis.incidents.resources import REPORTED_FAILURE, shared_failures
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
 from corotui.monitor.stability.observation import Observation, describe_observation
 from corotui.stack.logs.event_text import describe_event, describe_links
@@ -401,6 +401,8 @@ def short_cause(incident: Incident) -> str:
         cause = "corosync hung"
     elif trigger.kind is TriggerKind.SCHEDULED and any(item.follows_return for item in incident.decisions[:1]):
         cause = f"after the return of {incident.decisions[0].target}"
+    elif trigger.action == REPORTED_FAILURE:
+        cause = "reported as failed"
     elif trigger.is_side_unknown:
         cause = "other nodes unreachable, cause unknown"
     if trigger.kind is TriggerKind.FENCE_REQUEST and trigger.user:
@@ -432,6 +434,10 @@ def _failure(trigger: Trigger) -> str:
         return f"{trigger.evidence[0].node} lost contact with other nodes. The logs do not show which side failed"
     if trigger.kind is TriggerKind.RESOURCE_FAILED and not trigger.action:
         return f"{trigger.subject} failed on {trigger.node}"
+    if trigger.action == REPORTED_FAILURE:
+        return (
+            f"A user or a program reported {trigger.subject} on {trigger.node} as failed, as `crm_resource --fail` does"
+        )
     if trigger.kind is TriggerKind.DAEMON_DIED and trigger.action:
         return f"Another node ordered corosync on {trigger.node} to exit"
     observer = trigger.evidence[0].node

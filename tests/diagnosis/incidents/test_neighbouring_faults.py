@@ -148,6 +148,40 @@ def test_much_later_start_does_not_turn_a_stop_into_a_restart() -> None:
     assert only_incident(f"0 b {STOP}\n200 b {STARTING}").trigger.action == "stop"
 
 
+def test_power_loss_after_an_orderly_stop_is_not_its_effect() -> None:
+    lines = f"0 b {STOP}\n40 b systemd Started Nightly backup.\n60 b kernel Linux version 6.1.0"
+    assert [kind for kind, _, _ in triggers(lines)] == ["administrator", "silent"]
+
+
+@pytest.mark.parametrize("at", [-0.1, 0.1])
+def test_failures_on_a_remote_node_belong_to_its_lost_connection(at: float) -> None:
+    incident = only_incident(f"""
+    -9 a controld Result of start operation for edge on a: ok
+    0 a controld Result of monitor operation for edge on a: Timed out after 10s (Remote executor did not respond)
+    {at} a controld Result of monitor operation for web on edge: Internal communication failure
+    1 a schedulerd Remote node edge will be fenced: remote connection is unrecoverable
+    3 a fenced Operation 'reboot' targeting edge by a for pacemaker-controld.5@a: OK
+    """)
+    assert (incident.trigger.kind, incident.trigger.node) == ("unreachable", "edge")
+
+
+def test_later_boot_does_not_reopen_an_abandoned_fencing() -> None:
+    decision = "1 a schedulerd Cluster node b will be fenced: peer process is no longer available"
+    running = f"7 b controld Result of stop operation for st on b: ok\n10 {IDLE}\n300 b kernel Linux version 6.1.0"
+    assert incidents(killed(0, "b", "execd"), decision, running)[0].fencings[0].outcome == "abandoned"
+
+
+def test_reported_failure_is_not_an_effect_of_a_crashed_daemon() -> None:
+    failure = "5 b controld Result of asyncmon operation for db on b: error (Simulated failure)"
+    assert triggers(killed(0, "b", "controld"), failure)[1:] == [("resource-failed", "b", "db")]
+
+
+def test_failover_after_the_cluster_has_settled_is_not_the_effect_of_a_stop() -> None:
+    left = "5 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2"
+    stop, move = incidents(f"0 b {STOP}\n0.1 {TRANSITION}\n{left}\n8 {IDLE}", shifted(FAILOVER, 11))
+    assert (stop.downtimes, move.trigger.kind) == ((), "scheduled")
+
+
 def test_reboot_and_stop_at_the_same_time_keep_their_outcomes() -> None:
     found = incidents(f"0 a systemd-logind System is rebooting.\n1 ab {STOP}")
     assert [(item.kind, item.nodes) for item in found] == [("orderly-reboot", ("a",)), ("daemon-stopped", ("b",))]
