@@ -47,7 +47,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         if question.names_incident:
             report = await workflow.incidents.find(since, focus)
         else:
-            query_state = partial(workflow.status.query, probes=True)
+            query_state = partial(workflow.status.query, checks=True)
             report, present = await workflow.incidents.find_with_present(since, focus, query_state)
     return print_incidents(select(report, question, present), args, out)
 
