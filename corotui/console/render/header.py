@@ -230,7 +230,8 @@ def _describe_setup(state: WorkflowState) -> StyledLine:
         running = [facts.corosync for facts in state.facts.values() if facts.corosync.running]
         if running and (state.conf is None or all(corosync.sample for corosync in running)):
             return StyledLine("not formed yet")
-        may_be_running = state.conf is not None and not state.facts  # as after `adopt`
+        # As after `adopt`, or while only the stopped nodes have answered.
+        may_be_running = state.conf is not None and len(state.facts) < len(state.cluster.nodes)
         return StyledLine("not checked yet" if state.runs_corosync or may_be_running else "not running yet")
     if not any(node.taken_at for node in ring.nodes):
         return StyledLine(mark("old"), "no node has responded yet")
