@@ -34,7 +34,7 @@ _SELECTIONS = {
     "all": (_ALL, "run all tests except the two series, or the files that have not passed yet; needs root"),
     "builds": ({"builds"}, "run the builds from release archives, and record that they passed"),
     "vms": ({"vms"}, "run the series with real SBD, DLM and DRBD in virtual machines"),
-    "acceptance": ({"acceptance"}, "run the series on clusters that pcs and crmsh have built"),
+    "acceptance": ({"acceptance"}, "run Pacemaker's cts-lab, and the series on clusters that pcs and crmsh have built"),
 }
 _ROOT_FIXTURE = "machines"  # the real scripts of a rollout give their files to root
 _MAX_WORKERS = 6  # each worker runs three or more nodes

@@ -6,10 +6,12 @@ ranges of line numbers. A step is one line of JSON, which lets a run that is int
 
 from __future__ import annotations
 
+import bz2
 import json
 import lzma
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -25,6 +27,8 @@ RECORDINGS = Path(__file__).parents[2] / "fixtures" / "cts"
 SUFFIX = ".jsonl.xz"
 BASELINE = "Boot"
 _RANGES = "$lines"
+_BZIP2 = "$bzip2"
+_BYTES = "latin-1"  # as in a reply
 _JOURNAL_SECTION = re.compile(r"(?<=\d{16} journal\n).*?(?=\ncorotui-\d{16} )", re.DOTALL)
 
 
@@ -160,6 +164,9 @@ class RunWriter:
             return {key: self._packed(item) for key, item in value.items()}
         if isinstance(value, list):
             return [self._packed(item) for item in value]
+        if isinstance(value, str) and value.startswith("BZh"):  # the scheduler's inputs differ in few lines
+            with suppress(OSError, ValueError):
+                return {_BZIP2: [int(value[3]), self._packed(bz2.decompress(value.encode(_BYTES)).decode(_BYTES))]}
         if isinstance(value, str) and value.count("\n") > 3:
             return {_RANGES: self._ranges(value.split("\n"))}
         return value
@@ -183,6 +190,9 @@ def load_run(path: Path) -> Run:
             return [unpacked(item) for item in value]
         if not isinstance(value, dict):
             return value
+        if _BZIP2 in value:
+            level, text = unpacked(value[_BZIP2])
+            return bz2.compress(text.encode(_BYTES), level).decode(_BYTES)
         if _RANGES in value:
             return "\n".join(line for first, count in value[_RANGES] for line in lines[first : first + count])
         return {key: unpacked(item) for key, item in value.items()}

@@ -92,6 +92,8 @@ def _has_happened(truth: Truth, trigger: Document) -> bool:
             *truth.signs(Sign.OPERATION_FAILED, at - _SLACK, at + _NOTICED, node),
         ]
         is_consequence = bool(truth.acts(Act.KILL, at - _NOTICED / 3, at, node))
+        if node != machine_of(node):
+            is_consequence = bool(truth.acts(Act.FREEZE, before, at, machine_of(node)))
         return subject in [failure.subject for failure in failures] and not is_consequence
     if kind == "never-joined":
         return truth.is_stopped(node, at)
@@ -116,11 +118,12 @@ def _false_result(truth: Truth, incident: Document) -> Iterator[str]:
 
 def _false_fencing(truth: Truth, incident: Document, fencing: Document) -> Iterator[str]:
     trigger, target, at = incident["trigger"], fencing["target"], fencing["at"]
-    has_succeeded = bool(truth.signs(Sign.FENCED, at - _SLACK, at + _SLACK, target))
+    has_succeeded = bool(truth.signs(Sign.FENCED, at - _SLACK, at + _NOTICED, target))
+    has_failed = bool(truth.signs(Sign.FENCING_FAILED, at - _NOTICED, at + _NOTICED, target))
     has_booted = bool(truth.signs(Sign.BOOT, at - _NOTICED, at + _NOTICED, machine_of(target)))
     if fencing["outcome"] == "succeeded" and not has_booted:
         yield f"no such fencing: {fencing['text']}"
-    if fencing["outcome"] in ("failed", "abandoned") and has_succeeded:
+    if fencing["outcome"] in ("failed", "abandoned") and has_succeeded and not has_failed:
         yield f"the fencing has succeeded: {fencing['text']}"
     if fencing["ran_until"] is not None and has_booted:
         yield f"the node was reset: {fencing['text']}"

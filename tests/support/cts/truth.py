@@ -73,7 +73,7 @@ _SIGNS = (
     (Sign.BOOT, r"systemd-journald\S* Journal started"),
     (Sign.FENCED, r"pacemaker-fenced.*Operation '\w+' targeting (?P<node>\S+) by .*: OK"),
     (Sign.FENCING_FAILED, r"pacemaker-fenced.*Operation '\w+' targeting (?P<node>\S+) .*for \S+@\S+: (?!OK)"),
-    (Sign.DIED, r"pacemakerd.* (?P<subject>pacemaker-\w+)\[\d+\] (terminated|exited with status [1-9]|is unresp)"),
+    (Sign.DIED, r"pacemakerd.* (?P<subject>pacemaker-\w+)\[\d+\] (terminated|exited with status [1-9])"),
     (Sign.DIED, r"systemd\S* (?P<subject>corosync|pacemaker)\.service: Main process exited"),
     (Sign.TOKEN_LOST, r"corosync.*(A processor failed|Token has not been received|was not scheduled)"),
     (
