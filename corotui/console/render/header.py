@@ -111,6 +111,8 @@ def diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
     if diagnosis is None or diagnosis.health is None:
         return []
     started = {service.name for service in ring.services if service.is_working}
+    # The diagnosis may have seen another phase of a loop.
+    started -= {name for finding in diagnosis.findings for name in finding.disturbs}
     outages = [item for item in diagnosis.health.problems if item.kind in _DIAGNOSED and item.subject in started]
     return [Trouble(item.kind, (item.subject,), text=_DIAGNOSED[item.kind]) for item in outages]
 

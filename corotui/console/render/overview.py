@@ -153,13 +153,14 @@ def render_diagnosis(
     first, *others = diagnosis.problems
     rows = _render_cause(first, first.headline, context)
     guidance = diagnosis.guidance
+    impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     effect = guidance.finding
-    if effect is not None and effect.key != first.key and effect.what not in guidance.impact:
+    if effect is not None and effect.key != first.key and effect.what not in impact:
         rows += _cut(context.text(effect.headline, first="  "), _MAX_CAUSE_LINES, context)  # the next step is about it
-    if guidance.impact and others:  # it may follow from another problem than the first
-        rows = context.text(guidance.impact, style="strong") + rows
-    elif guidance.impact:
-        rows += context.text(guidance.impact, first="  ")
+    if impact and others:  # it may follow from another problem than the first
+        rows = context.text(impact, style="strong") + rows
+    elif impact:
+        rows += context.text(impact, first="  ")
     keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."
     if guidance.finding is None:
         keys = "Run `corotui doctor` for the evidence."

@@ -31,7 +31,7 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
 )
 from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
-from corotui.monitor.stability.flapping import MANY_FAILURES
+from corotui.monitor.stability.model import MANY_FAILURES
 from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
 from corotui.stack.logs.kinds import LogKind
 
