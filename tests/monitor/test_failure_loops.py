@@ -139,6 +139,14 @@ def test_diagnosis_of_a_loop_outlasts_only_its_own_symptoms() -> None:
     assert not has_same_symptoms(down, down | {HealthProblem(HealthKind.NO_QUORUM)}, loop)
 
 
+def test_loop_of_a_node_covers_what_its_peers_miss_but_not_the_loss_of_a_peer() -> None:
+    loop = [Finding(Severity.ERROR, "restarts", "", disturbs=("node1",), basis=SEEN)]
+    outside = {name: HealthProblem(HealthKind.MEMBERSHIP, "outside", name) for name in ("node1", "node2")}
+    away = frozenset({outside["node1"], HealthProblem(HealthKind.MEMBERSHIP, node="node2")})
+    assert has_same_symptoms(away, frozenset(), loop)
+    assert not has_same_symptoms(away, away | {outside["node2"]}, loop)
+
+
 @pytest.mark.parametrize(("is_busy", "age", "is_over"), [(False, 5, True), (True, 5, False), (False, -5, False)])
 def test_wait_is_over_once_the_monitor_has_seen_pacemaker_idle(is_busy: bool, age: int, is_over: bool) -> None:
     seen = view_of(replace(UNPROMOTED, transitions={"node1": PendingAction.STARTING}), "monitor!").state

@@ -14,7 +14,7 @@ from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.diagnosis.doctor.validity import has_pacemaker_finished, has_same_symptoms
+from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_finished, has_same_symptoms
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
@@ -169,9 +169,9 @@ class Diagnosis:
         return any(finding.disturbs for finding in self.findings)
 
     def is_overtaken(self, ring: Ring) -> bool:
-        """True if a missing node has answered since, or if the step is to wait for actions that have finished."""
+        """True if a missing node has answered since, or if a loop or the awaited actions have ended."""
         is_wait_over = bool(self.guidance.awaited) and has_pacemaker_finished(self.evidence, ring)
-        return is_wait_over or self.has_missed_node(ring)
+        return is_wait_over or has_loop_ended(self.findings, ring) or self.has_missed_node(ring)
 
     def has_missed_node(self, ring: Ring) -> bool:
         """True if a node that the diagnosis could not reach has answered the monitor since."""

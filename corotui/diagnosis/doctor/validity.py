@@ -30,9 +30,23 @@ def has_same_symptoms(diagnosed: Symptoms, present: Symptoms, findings: Sequence
 def _is_of_loop(symptom: HealthProblem, disturbed: set[str]) -> bool:
     if symptom.kind is HealthKind.LINK:  # its subject is the number and the other end
         return not disturbed.isdisjoint((symptom.node, *symptom.subject.split()[1:]))
+    if symptom.kind is HealthKind.MEMBERSHIP and not symptom.subject:
+        return True  # every peer of a missing node has this, and that node has a symptom of its own
     if symptom.subject or symptom.node:
         return not disturbed.isdisjoint((symptom.subject, symptom.node))
     return symptom.kind in _SUMMARIES
+
+
+def has_loop_ended(findings: Sequence[Finding], ring: Ring) -> bool:
+    """True if the monitor sees that a looping resource has recovered. Expired failures would hide a loop from it."""
+    if ring.cib is None:
+        return False
+    recovered = {finding.place for finding in ring.findings if finding.code == "resource-failed-once"}
+    for finding in findings:
+        expires = bool(ring.cib.config(finding.place).meta_value("failure-timeout"))
+        if finding.disturbs and finding.place in recovered and not expires:
+            return True
+    return False
 
 
 def has_pacemaker_finished(evidence: Sequence[NodeEvidence], ring: Ring) -> bool:

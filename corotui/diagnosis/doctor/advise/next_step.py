@@ -21,10 +21,12 @@ from corotui.monitor.health import Health, HealthState, flapping_now
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.pacemaker_checks.codes import HELD, NOT_JOINED, PACEMAKER_UNKNOWN, RUNS_TWICE, UNCLEAN
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
+from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 
@@ -171,8 +173,12 @@ def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: Pacemake
         yield "Pacemaker is waiting for quorum."
     elif unclean and state.fences:
         yield f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
-    elif pending and state.problems:
+    elif view is not None and pending and state.problems and not _is_retry(view, pending[0]):
         yield f"Pacemaker is waiting for the {pending[0].task} of {pending[0].resource} on {pending[0].node}."
+
+
+def _is_retry(view: PacemakerView, action: AgentAction) -> bool:
+    return any(loop_of(view, resource) for resource in view.members(action.resource))
 
 
 def _progress(
