@@ -114,6 +114,20 @@ def test_later_error_with_a_reason_of_its_own_replaces_the_first() -> None:
     assert ("rsync" in finding.what, "clustercheck" in finding.what) == (True, False)
 
 
+def test_failure_that_only_the_log_has_replaces_the_recorded_one() -> None:
+    view = view_of(STOPPED, "monitor! stop start!")
+    recorded = AgentAction("db", "node1", "monitor", NOW - 15, exit_code=7)
+    view = replace(view, cib=replace(view.cib, failures=(recorded,)))
+    assert [failure.task for failure in view.failures(STOPPED)] == ["start"]
+
+
+def test_expired_failure_is_taken_from_the_log_during_the_retry() -> None:
+    starting = replace(UNPROMOTED, transitions={"node1": PendingAction.STARTING})
+    view = view_of(starting, "start! stop start! stop", pending="start")
+    view = replace(view, cib=replace(view.cib, failures=(), fail_counts={}))
+    assert loop_of(view, starting).count == 2
+
+
 def test_first_failure_is_not_a_loop() -> None:
     assert loop_of(view_of(STOPPED, "start promote monitor!"), STOPPED) is None
 

@@ -14,6 +14,7 @@ from itertools import pairwise
 
 from corotui.classes import dataclass
 from corotui.monitor.pacemaker_checks.host import LoggedResult
+from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.values import PROBE
 
 MONITOR = "monitor"
@@ -33,6 +34,14 @@ class Attempts:
     """The failure since which the resource has not worked. Its error can be the cause of the later ones."""
     floor: float = 0.0
     """When the recovery from the failure before `first` began. Earlier lines belong to that failure."""
+
+    def outdates(self, recorded: AgentAction) -> bool:
+        """True if another action has failed between the query of the CIB and that of the log."""
+        return any(last.task != recorded.task and last.at > recorded.log_period[1] for last in self.failures[-1:])
+
+    def last_action(self, resource: str, node: str) -> AgentAction:
+        """Return the last failure in place of a record in the CIB. Its exit code is unknown."""
+        return AgentAction(resource, node, self.failures[-1].task, int(self.failures[-1].at))
 
     @property
     def longest_pause(self) -> float:

@@ -101,15 +101,18 @@ class PacemakerView:
     @cached_property
     def _failures(self) -> dict[str, list[AgentAction]]:
         by_resource: dict[str, list[AgentAction]] = {}
-        for failure in self.cib.failures:
+        for recorded in self.cib.failures:
+            attempts = self.attempts(recorded.resource, recorded.node)
+            failure = (
+                attempts.last_action(recorded.resource, recorded.node) if attempts.outdates(recorded) else recorded
+            )
             by_resource.setdefault(failure.resource, []).append(failure)
         # A failure-timeout erases the failure before the retry, so only the log has it then.
         for action in self.cib.pending:
-            logged = self.attempts(action.resource, action.node).failures
+            attempts = self.attempts(action.resource, action.node)
             is_recorded = any(item.node == action.node for item in by_resource.get(action.resource, ()))
-            if len(logged) > 1 and not is_recorded and action.at - logged[-1].at < LONGEST_PAUSE:
-                expired = AgentAction(action.resource, action.node, logged[-1].task, int(logged[-1].at))
-                by_resource.setdefault(action.resource, []).append(expired)
+            if attempts.failures[1:] and not is_recorded and action.at - attempts.failures[-1].at < LONGEST_PAUSE:
+                by_resource.setdefault(action.resource, []).append(attempts.last_action(action.resource, action.node))
         return by_resource
 
     @cached_property

@@ -157,10 +157,12 @@ def _attempt_requests(host: PacemakerHost, name: str, state: Pacemaker, cib: Cib
         periods = {}
         if attempts.first is not last:
             periods["first_failure_log"] = _period_of(attempts.first, host.results[resource.name], config)
-        if resource.name in recorded and recorded[resource.name].log_period[0] < attempts.floor - 1:
-            periods["last_failure_log"] = recorded[resource.name].log_period  # it began during an earlier failure
-        elif resource.name not in recorded and attempts.failures[1:]:
-            periods["last_failure_log"] = _period_of(last, host.results[resource.name], config)  # it has expired
+        failure = recorded.get(resource.name)
+        is_expired = failure is None and len(attempts.failures) > 1
+        if is_expired or (failure is not None and attempts.outdates(failure)):
+            periods["last_failure_log"] = _period_of(last, host.results[resource.name], config)
+        elif failure is not None and failure.log_period[0] < attempts.floor - 1:
+            periods["last_failure_log"] = failure.log_period  # it began during an earlier failure
         for function, (since, until) in periods.items():
             yield (function, resource.name, f"{max(since, attempts.floor):.0f} {until:.0f}", *config.log_arguments)
 
