@@ -74,11 +74,10 @@ def measure(path: Path, alone: References, *, is_verbose: bool) -> tuple[list[st
     passed = Counter(faults=len(sequence.steps))
     for recorded, result in zip(sequence.steps, grade(sequence, alone), strict=True):
         passed.update(name for name, misses in result.misses.items() if not misses)
-        misses = [f"{name}: {miss}" for name, found in result.misses.items() for miss in dict.fromkeys(found)]
-        passed["all three"] += not misses
-        if misses or is_verbose:
+        passed["all three"] += not result.lines
+        if result.lines or is_verbose:
             lines.append(f"  {result.number:2} {recorded.step.describe()}")
-            lines += [f"       {text}" for text in (*misses, *(f"({note})" for note in result.notes))]
+            lines += [f"       {text}" for text in (*result.lines, *(f"({note})" for note in result.notes))]
     return lines, passed
 
 

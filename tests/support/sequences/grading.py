@@ -42,6 +42,10 @@ class StepGrade:
     notes: tuple[str, ...]
     """What limits the grade."""
 
+    @property
+    def lines(self) -> list[str]:
+        return [f"{name}: {miss}" for name, misses in self.misses.items() for miss in dict.fromkeys(misses)]
+
 
 @dataclass(frozen=True)
 class Observed:
@@ -113,14 +117,17 @@ class _Report:
         if self.has_all_logs:  # a loop may absorb the incident, so it need not keep its own start
             return earlier.cause not in self.causes_at(earlier.start)
         # Without the log of a node that is off, the incident may be vaguer or missing.
-        for incident in self.incidents:
-            if abs(incident.start - earlier.start) < TOLERANCE and incident.nodes == earlier.nodes:
-                is_same_trigger = incident.trigger == earlier.trigger or incident.trigger.code in _NO_CAUSE
-                return not is_same_trigger or incident.diagnosis not in (earlier.diagnosis, None)
-        return False
+        same = [item for item in self.incidents if abs(item.start - earlier.start) < TOLERANCE]
+        same = [item for item in same if item.nodes == earlier.nodes]
+        return bool(same) and not any(_is_same_or_vaguer(item, earlier) for item in same)
 
     def causes_at(self, at: float) -> list[str]:
         return [incident.cause for incident in self.incidents if incident.covers(at)]
+
+
+def _is_same_or_vaguer(incident: Incident, earlier: Incident) -> bool:
+    is_true = incident.trigger == earlier.trigger or incident.trigger.code in _NO_CAUSE
+    return is_true and incident.diagnosis in (earlier.diagnosis, None)
 
 
 def _changes_by_step(steps: Sequence[RecordedStep], answers: Sequence[Answers]) -> list[list[str]]:
@@ -161,6 +168,11 @@ def _incidents_of(recorded: RecordedStep, incidents: Sequence[Incident]) -> list
         if is_about and incident.last_round + TOLERANCE >= recorded.began:
             found.append(incident)
     return found
+
+
+def _has_same_codes(first: Incident, second: Incident) -> bool:
+    """A vaguer cause leads to other advice."""
+    return first.trigger.code == second.trigger.code and bool(first.diagnosis) == bool(second.diagnosis)
 
 
 def _is_on_victim(cause: Cause, recorded: RecordedStep) -> bool:
@@ -267,6 +279,9 @@ class _Moment:
                 yield f"why blames {incident.subject} for {fault.name}"
             if incident.diagnosis and not self._names(incident.diagnosis, recorded):
                 yield f"why gives {fault.name} the diagnosis {incident.diagnosis}"
+            for same in alone[:1]:
+                if _has_same_codes(incident, same) and not incident.prevention <= {*same.prevention, "read-log"}:
+                    yield f"why advises {sorted(incident.prevention)}, and alone {sorted(same.prevention)}"
 
     # The views agree
 
