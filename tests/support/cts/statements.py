@@ -99,6 +99,8 @@ def _has_happened(truth: Truth, trigger: Document) -> bool:
         return truth.is_stopped(node, at)
     if kind in _SPLITS and truth.acts(Act.CUT, before, at + _NOTICED / 3):
         return True
+    if kind == "silent" and _was_fenced_as_remote(truth, node, at):
+        return True
     if kind in ("unreachable", "silent") and truth.acts(Act.FREEZE, before, at + _NOTICED, machine_of(node)):
         return node != machine_of(node)
     if kind in _DISTURBANCES:
@@ -106,8 +108,16 @@ def _has_happened(truth: Truth, trigger: Document) -> bool:
     return kind in ("scheduled", "unknown")
 
 
+def _was_fenced_as_remote(truth: Truth, node: str, at: float) -> bool:
+    """The machine has then really gone down, and no log shows that it was the remote node."""
+    return bool(truth.signs(Sign.FENCED, at - _NOTICED, at + 2 * _NOTICED, f"remote-{node}"))
+
+
 def _false_result(truth: Truth, incident: Document) -> Iterator[str]:
     """The suite never resets a node except by fencing, and no node has a watchdog."""
+    trigger = incident["trigger"]
+    if trigger["kind"] == "silent" and _was_fenced_as_remote(truth, trigger["node"], trigger["at"]):
+        return
     if incident["kind"] in ("watchdog-reset", "unexpected-reboot", "orderly-reboot", "planned-reboot"):
         yield f"wrong result: {incident['headline']}"
     elif incident["kind"] == "fenced":

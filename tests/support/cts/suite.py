@@ -28,9 +28,12 @@ _PACKAGE = "pacemaker._cts"
 _SCHEMAS = {"bookworm": "pacemaker-3.9", "trixie": "pacemaker-4.0"}
 RELEASES = tuple(_SCHEMAS)
 _TIMES = {"DeadTime": 60, "StartTime": 60, "StableTime": 5}
-_OLDER_WORDING = {
-    r"Connecting to .* cluster layer": r"Connecting to .*cluster (layer|infrastructure)",
+_NEWER_WORDING = {
+    r": ok\b": ": OK",
+    r"Connecting to (.*)cluster infrastructure": r"Connecting to the \1cluster layer",
+    r"Respawning (\S+) subdaemon": r"Respawning subdaemon \1",
 }
+"""Turns the lines of Pacemaker 2.1 that the suite waits for into those of 3.0."""
 _AFTER_KILL = 12
 """Seconds for which ComponentFail waits for a fencing, and for the lines of Pacemaker 3.0."""
 
@@ -98,7 +101,9 @@ def _adapt_watcher(watcher: Any) -> None:
         return look(self, timeout)
 
     def search(pattern: str, line: str) -> re.Match[str] | None:
-        return re.search(_OLDER_WORDING.get(pattern, pattern), line) or re.search(pattern, line.replace(": ok", ": OK"))
+        for older, newer in _NEWER_WORDING.items():
+            line = re.sub(older, newer, line)
+        return re.search(pattern, line)
 
     watcher.look = shorter_look
     _module("watcher").re = SimpleNamespace(search=search, compile=re.compile)
