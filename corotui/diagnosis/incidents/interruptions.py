@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.episodes import QUIET
@@ -63,9 +64,15 @@ def interruption_trigger(index: EventIndex, downtimes: Sequence[Downtime]) -> Tr
 
 
 def find_decisions(index: EventIndex, downtimes: Sequence[Downtime]) -> tuple[SchedulerDecision, ...]:
-    """Return the decisions that began downtimes. One that is due to another resource follows its origin."""
+    """Return the decisions that began downtimes, by transition. One that is due to another resource comes last."""
+
+    def rank(line: LogEvent) -> tuple[object, ...]:
+        transition = index.transitions.get(line)
+        planned_at = transition.input.used.at if transition else inf
+        return is_dependent(line), planned_at, line.action != "stop", index.order(line)
+
     lines = set(filter(None, (action_line(index, downtime) for downtime in downtimes)))
-    ordered = sorted(lines, key=lambda line: (is_dependent(line), line.action != "stop", index.order(line)))
+    ordered = sorted(lines, key=rank)
     return tuple(_decision(index, line) for line in ordered)
 
 

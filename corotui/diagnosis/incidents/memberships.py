@@ -38,9 +38,13 @@ def keeps_quorum(index: EventIndex, membership: LogEvent) -> bool:
     departed = len(set(membership.left) - set(membership.joined))
     known = len(index.names.by_id) + len(index.numbered_nodes)
     remaining = len(later[0].members) if later and later[0].members else known - departed
+    if not index.has_quorum(membership.node, completed):
+        return False
     if 0 < remaining < departed:
+        # After a merge, it acts for the new membership.
+        until = min([until, *(event.at for event in later if event.joined)])
         return bool(index.find(DECISION_KINDS, membership.at, until, membership.node))
-    return index.has_quorum(membership.node, completed)
+    return True
 
 
 def change_of(index: EventIndex, loss: LogEvent) -> LogEvent | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import inf
 
+from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents.episodes import QUIET, Episode
 from corotui.diagnosis.incidents.fencing import WATCHDOG_SIGNS
 from corotui.diagnosis.incidents.index import EventIndex, Reboot
@@ -73,6 +74,9 @@ def add_reboot(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> No
         return
     if reboot.orderly is not False:
         return
+    if fenced := _fencing_as_remote_node(index, episodes, reboot):
+        fenced.reboots.append(reboot)
+        return
     for episode in episodes:
         others = [other for other in episode.reboots if other.node != reboot.node and other.orderly is False]
         # Nodes that lose power together cannot log each other's loss.
@@ -81,6 +85,18 @@ def add_reboot(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> No
             episode.nodes.add(reboot.node)
             return
     episodes.append(Episode(nodes={reboot.node}, reboots=[reboot]))
+
+
+def _fencing_as_remote_node(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> Episode | None:
+    """Return the episode that fenced a remote node while a machine went down. That node can have any name."""
+    state = index.latest((LogKind.PACEMAKER_STARTED, LogKind.PACEMAKER_STOPPING), reboot.node, reboot.at - 1e-6)
+    if not index.remote_nodes or (state is not None and state.kind is LogKind.PACEMAKER_STARTED):
+        return None
+    down = lasting(max(reboot.last_line or -inf, reboot.at - _JOINT_BOOT), reboot.at, index.remote_nodes)
+    for episode in reversed(episodes):
+        if any(line.ok and belongs_to(moment(line.at, [line.target]), down) for line in episode.of(Signal.FENCE)):
+            return episode
+    return None
 
 
 def _has_rejoined(index: EventIndex, reboot: Reboot, until: float) -> bool:

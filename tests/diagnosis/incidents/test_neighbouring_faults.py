@@ -182,6 +182,43 @@ def test_failover_after_the_cluster_has_settled_is_not_the_effect_of_a_stop() ->
     assert (stop.downtimes, move.trigger.kind) == ((), "scheduled")
 
 
+@pytest.mark.parametrize(("last_line", "kinds"), [(30, ["fenced"]), (70, ["fenced", "unexpected-reboot"])])
+def test_boot_belongs_to_the_fencing_of_a_remote_node_only_if_the_log_ends_before(last_line: int, kinds: list) -> None:
+    found = incidents(f"""
+    0 b pacemakerd Shutting down Pacemaker
+    9 a controld Result of start operation for edge on a: ok
+    {last_line} b systemd Started Nightly backup.
+    50 a controld Result of monitor operation for edge on a: Timed out after 10s (Remote executor did not respond)
+    51 a schedulerd Remote node edge will be fenced: remote connection is unrecoverable
+    53 a fenced Operation 'reboot' targeting edge by a for pacemaker-controld.5@a: OK
+    80 b kernel Linux version 6.1.0
+    """)
+    assert [item.kind for item in found[1:]] == kinds
+
+
+def test_side_does_not_get_the_quorum_of_a_later_membership() -> None:
+    incident = only_incident("""
+    -4 ab corosync [TOTEM ] A processor failed, forming new configuration.
+    0 a corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2 3
+    0 a corosync [QUORUM] Members[1]: 1
+    30 a corosync [TOTEM ] A new membership (1.f) was formed. Members joined: 2
+    0 b corosync [TOTEM ] A new membership (2.e) was formed. Members left: 1 3
+    0 b corosync [QUORUM] Members[1]: 2
+    0 ab corosync [QUORUM] This node is within the non-primary component
+    31 a schedulerd Cluster node c will be fenced: peer is no longer part of the cluster
+    """)
+    assert [side.has_quorum for side in incident.sides] == [False, False]
+
+
+def test_interruption_has_the_trigger_of_its_first_transition() -> None:
+    stop = f"""
+    1.5 a schedulerd Actions: Stop wiki ( b ) due to node availability
+    1.6 {TRANSITION.replace("input-1", "input-2")}
+    2 b controld Result of stop operation for wiki on b: ok
+    """
+    assert only_incident(FAILOVER, stop).trigger.subject == "st"
+
+
 def test_reboot_and_stop_at_the_same_time_keep_their_outcomes() -> None:
     found = incidents(f"0 a systemd-logind System is rebooting.\n1 ab {STOP}")
     assert [(item.kind, item.nodes) for item in found] == [("orderly-reboot", ("a",)), ("daemon-stopped", ("b",))]
