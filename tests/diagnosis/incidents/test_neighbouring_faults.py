@@ -204,7 +204,8 @@ def test_side_does_not_get_the_quorum_of_a_later_membership() -> None:
     30 a corosync [TOTEM ] A new membership (1.f) was formed. Members joined: 2
     0 b corosync [TOTEM ] A new membership (2.e) was formed. Members left: 1 3
     0 b corosync [QUORUM] Members[1]: 2
-    0 ab corosync [QUORUM] This node is within the non-primary component
+    0 c corosync [TOTEM ] A new membership (3.e) was formed. Members left: 1 2
+    0 abc corosync [QUORUM] This node is within the non-primary component
     31 a schedulerd Cluster node c will be fenced: peer is no longer part of the cluster
     """)
     assert [side.has_quorum for side in incident.sides] == [False, False]
