@@ -6,8 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.extent import belongs_to, lasting, moment
-from corotui.monitor.stability.model import MANY_FAILURES as MANY_FAILURES
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, FlappingLink
+from corotui.monitor.stability.model import MANY_FAILURES, Disturbance, DisturbanceKind, FlappingLink
 
 _SHORTEST_CALM = 60.0  # seconds without a failure after which a link may have stopped flapping
 _LONGEST_CALM = 600.0

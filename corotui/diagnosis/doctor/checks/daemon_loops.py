@@ -13,11 +13,12 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.quorum import RESTARTS
-from corotui.diagnosis.doctor.checks.shared.repetition import GRACE, disturbed_by_node, is_overdue
+from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.pacemaker_checks.failures import quotation
+from corotui.monitor.stability.recurrence import GRACE, is_overdue
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
 
 PACEMAKER_RESTARTS = "pacemaker-restarts"

@@ -20,7 +20,6 @@ from corotui.monitor.stability.model import (
     DisturbanceKind,
     FlappingLink,
     KnownCause,
-    Stability,
 )
 from corotui.monitor.stability.text import describe_disturbance, describe_links
 
@@ -56,11 +55,6 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
             remedies=(_investigation(series.at),),
             basis=REPORTED,
         )
-
-
-def departure_times(stability: Stability, node: str) -> list[float]:
-    """Return when a node left."""
-    return stability.departure_times(node)
 
 
 def _has_led_to(loss: Disturbance, absences: Sequence[Disturbance]) -> bool:

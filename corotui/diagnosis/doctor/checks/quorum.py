@@ -30,10 +30,9 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.daemon import unit_changes
 from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
-from corotui.diagnosis.doctor.checks.instability import departure_times
 from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
-from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node, is_overdue
+from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -42,7 +41,8 @@ from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_
 from corotui.monitor.pacemaker_checks.nodes import partition_stop
 from corotui.monitor.proxmox import pmxcfs
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
-from corotui.monitor.stability.flapping import MANY_FAILURES
+from corotui.monitor.stability.model import MANY_FAILURES
+from corotui.monitor.stability.recurrence import is_overdue
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import lines_of_kind
@@ -275,7 +275,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         return
     for node in context.nodes:
         name = node.name
-        times = departure_times(stability, name)
+        times = stability.departure_times(name)
         if not any(other.ring_log for other in context.nodes):
             times = max(times, _departures_in_journals(context, name), key=len)
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]

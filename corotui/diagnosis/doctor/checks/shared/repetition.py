@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
-from corotui.monitor.stability.recurrence import GRACE as GRACE
-from corotui.monitor.stability.recurrence import is_overdue as is_overdue
 
 
 def disturbed_by_node(context: DiagnosisContext, node: str) -> tuple[str, ...]:
