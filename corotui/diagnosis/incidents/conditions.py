@@ -26,6 +26,7 @@ from corotui.stack.logs.model import LogEvent
 _LIMIT = 1200.0  # Pacemaker retries a failed fencing after its recheck interval of 15 minutes
 _UNTIL_DECIDED = 30.0  # seconds in which the DC decides on a fencing and requests it, or changes its mind
 _FENCE_TIMEOUT = 144.0  # stonith_admin's default, and the fencer's margin of 20 %
+_LOST_ACTION = 600.0  # seconds until the DC gives up an action that it has sent to a dead controller
 _MAX_EPISODES = 20  # the number of episodes that can wait for one subject
 _FENCE_SUCCESSES = (LogKind.FENCE_CONFIRMED_MANUALLY, LogKind.FENCE_WATCHDOG_ASSUMED, LogKind.PVE_FENCE_CONFIRMED)
 
@@ -141,8 +142,9 @@ class OpenConditions:
             self._extend(episode, Unresolved.NO_CONTROLLER, event.node, event.at + _LIMIT)
         elif takes_down(daemon, CONTROLLER) or not is_subdaemon(daemon):
             # A respawned controller logs no start. The DC has dealt with it when it becomes idle.
-            settled = self._index.settled_at(event.at)
-            until = max(event.at + _UNTIL_DECIDED, settled if settled - event.at <= UNTIL_NOTICED else -inf)
+            until = event.at + _UNTIL_DECIDED
+            if self._index.has(LogKind.TRANSITION, event.at, event.at + UNTIL_NOTICED, ""):
+                until = max(until, min(self._index.settled_at(event.at), event.at + _LOST_ACTION))
             self._extend(episode, Unresolved.NO_CONTROLLER, event.node, until)
 
     def _expect_fencing(self, episode: Episode, node: str, at: float) -> None:

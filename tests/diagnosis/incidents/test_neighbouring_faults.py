@@ -220,6 +220,12 @@ def test_interruption_has_the_trigger_of_its_first_transition() -> None:
     assert only_incident(FAILOVER, stop).trigger.subject == "st"
 
 
+@pytest.mark.parametrize(("idle", "cause"), [("", "pacemaker-controld"), (f"3 {IDLE}", "st")])
+def test_action_that_was_sent_to_a_dead_controller_fails_because_of_it(idle: str, cause: str) -> None:
+    fencing = shifted(FENCED_FOR_CONTROLLER.replace("peer process is no longer available", "st:1 failed there"), 150)
+    assert incidents(killed(0, "b", "controld"), f"0.1 {TRANSITION}", idle, fencing)[-1].trigger.subject == cause
+
+
 def test_reboot_and_stop_at_the_same_time_keep_their_outcomes() -> None:
     found = incidents(f"0 a systemd-logind System is rebooting.\n1 ab {STOP}")
     assert [(item.kind, item.nodes) for item in found] == [("orderly-reboot", ("a",)), ("daemon-stopped", ("b",))]
