@@ -21,6 +21,7 @@ Document = Mapping[str, Any]
 _LOOKBACK = 1800.0
 """The recorded logs reach an hour back. An incident near their start may have lost its first lines."""
 _HOUR = 3600.0
+_DIAGNOSIS = 30.0  # seconds that the doctor may take on a busy host
 _SPLIT = 60.0  # seconds from a cut until the cluster has formed again
 _SEVERE = ("token-lost", "quorum-lost", "reforming", "all-down")
 _FAULTS = (Act.KILL, Act.FENCE, Act.FAIL, Act.CUT, Act.FREEZE)
@@ -90,8 +91,8 @@ def _alarms(run: Run, truth: Truth, number: int) -> Iterator[str]:
     """Yield each alarm about a cluster in which all nodes are online and all resources run."""
     step = run.steps[number]
     since = step.conversations[View.STATUS].began - _HOUR
-    until = step.conversations[View.DOCTOR].began + 60
-    is_shaky = truth.has_spurious_token_loss(since, until) or bool(truth.acts(Act.CUT, since, until))
+    until = step.conversations[View.DOCTOR].began
+    is_shaky = truth.has_spurious_token_loss(since, until + _DIAGNOSIS) or bool(truth.acts(Act.CUT, since, until))
     has_failures = "<failure " in step.crm_mon or "fail-count=" in step.crm_mon
     has_faults = (
         is_shaky or any(truth.acts(act, 0, until) for act in _FAULTS) or bool(truth.signs(Sign.FENCED, 0, until))

@@ -34,8 +34,9 @@ _NEWER_WORDING = {
     r"Respawning (\S+) subdaemon": r"Respawning subdaemon \1",
 }
 """Turns the lines of Pacemaker 2.1 that the suite waits for into those of 3.0."""
-_AFTER_KILL = 12
-"""Seconds for which ComponentFail waits for a fencing, and for the lines of Pacemaker 3.0."""
+_AFTER_FAULT = 12  # seconds; enough for the loss of the token and a fencing
+_WAITS = {"ComponentFail": _AFTER_FAULT, "ShutdownActivity": 1, "StartupActivity": 1}
+"""The seconds for which the suite's log watchers wait for lines that need not come, by the watcher's name."""
 
 
 def unpacked_suite() -> Path:
@@ -94,11 +95,9 @@ def _adapt_watcher(watcher: Any) -> None:
     look = watcher.look
 
     def shorter_look(self: Any, timeout: float | None = None) -> str | None:
-        if self.name == "ComponentFail":
-            timeout = _AFTER_KILL
-        if self.name == "StartupFencing" and timeout and all(re.search("fenc", item) for item in self.regexes):
-            timeout = _AFTER_KILL
-        return look(self, timeout)
+        if self.name == "StartupFencing" and timeout:
+            timeout = _AFTER_FAULT
+        return look(self, _WAITS.get(self.name, timeout))
 
     def search(pattern: str, line: str) -> re.Match[str] | None:
         for older, newer in _NEWER_WORDING.items():
