@@ -172,7 +172,8 @@ def _incidents_of(recorded: RecordedStep, incidents: Sequence[Incident]) -> list
 
 def _has_same_codes(first: Incident, second: Incident) -> bool:
     """A vaguer cause leads to other advice."""
-    return first.trigger.code == second.trigger.code and bool(first.diagnosis) == bool(second.diagnosis)
+    is_same_trigger = (first.trigger.code, first.subject) == (second.trigger.code, second.subject)
+    return is_same_trigger and bool(first.diagnosis) == bool(second.diagnosis)
 
 
 def _is_on_victim(cause: Cause, recorded: RecordedStep) -> bool:
