@@ -16,7 +16,7 @@ from tests.support.cts.recordings import RECORDINGS, SUFFIX, Run, RunWriter, Vie
 from tests.support.cts.statements import false_statements, is_named
 from tests.support.cts.truth import Act
 
-LENGTHS = {"bookworm-3": 5, "trixie-2": 10}
+LENGTHS = {"bookworm-3": 5, "bookworm-4": 6, "trixie-2": 10}
 KNOWN_FAULTS: dict[tuple[str, int, Criterion], str] = {}
 TRIXIE = RECORDINGS / f"trixie-2{SUFFIX}"
 KILL = 1  # pacemaker-based is killed on node3, which is then fenced
