@@ -200,7 +200,7 @@ def _is_aftermath(incident: Incident, earlier: Incident) -> bool:
         return False
     severity = severity_of(incident)
     began = last_onset(incident)
-    if severity.is_deliberate and not incident.fencings:  # whoever did it needs no explanation
+    if severity.is_deliberate and not incident.fencings:  # a deliberate action needs no explanation
         return began - earlier.end <= DAY
     until = earlier.end
     if not severity.is_failure:

@@ -46,7 +46,7 @@ def severity_of(incident: Incident) -> IncidentSeverity:
     if incident.is_completed_request or _follows_own_change(incident):
         return IncidentSeverity.DELIBERATE
     if kind in _ONLY_MOVES:
-        # Nobody wants a daemon to restart again and again.
+        # Repeated restarts are a failure, even if each one is orderly.
         return IncidentSeverity.UNEXPLAINED if incident.loop is None else IncidentSeverity.FAILURE
     is_harmless = kind is IncidentKind.TOKEN_LOST or (kind is IncidentKind.RESOURCE_FAILED and not incident.downtimes)
     if is_harmless and incident.loop is None:

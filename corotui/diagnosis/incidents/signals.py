@@ -65,7 +65,7 @@ class Signal(Enum):
 
 
 def signal_of(event: LogEvent) -> Signal | None:
-    """Return the signal that an event is by itself. Whether an action's failure is new depends on the other events."""
+    """Return the signal of a single event. Whether an action's failure is new depends on the other events."""
     kind = event.kind
     if kind not in SIGNAL_KINDS:
         return None

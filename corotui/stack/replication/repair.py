@@ -146,7 +146,7 @@ def _recorded_successor(data: StoredData, others: Sequence[StoredData], last_see
     """Return an unread node that the agent or the history has as the primary after this one, or ""."""
     if data.node in data.database.held_nodes:
         return unread_primary(data, others)
-    # A record can be old, so it must not block the node for ever. After a recovery, the plan of the start has the risk.
+    # A record can be old, so it must not block the node permanently. After a recovery, the start's plan has the risk.
     if data.state is not DataState.CRASHED:
         return ""
     read = [data.node, *(other.node for other in others if other.lineage.timeline)]

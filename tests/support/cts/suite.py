@@ -59,7 +59,7 @@ def _module(name: str) -> ModuleType:
 
 
 def _import_suite(shell: NodeShell, practice: PracticeCluster) -> None:
-    """Import the suite anew, because it keeps its settings in global variables, and confine it to the nodes."""
+    """Import the suite again, because it keeps its settings in global variables, and confine it to the nodes."""
     for name in [name for name in sys.modules if name.partition(".")[0] == "pacemaker"]:
         del sys.modules[name]
     # It needs libcrmcommon only for the texts of exit codes, and dateutil only for the journal's times.

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 CLOCK_ERROR: Final = 10.0
 """The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""
-_AT_THE_TIME = 600.0  # seconds; if nobody looked for longer, one fault may have replaced another
+_AT_THE_TIME = 600.0  # seconds; after a longer time without a diagnosis, the cause may have changed
 _MAX_TEXT = 250  # characters; a note must fit into a log line
 _PARTS = {
     **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
