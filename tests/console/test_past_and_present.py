@@ -11,7 +11,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.workflow.state import Step
-from tests.support import console_states, overviews
+from tests.support import console_states, overviews, states
 from tests.support.console_states import NOW
 from tests.support.stability import paused, with_past
 
@@ -43,3 +43,10 @@ def test_cluster_that_a_node_has_left_is_not_shown_as_being_set_up() -> None:
     assert not state.is_formed
     elsewhere, monitored = (render_header(replace(state, step=step), CONTEXT) for step in (Step.NODES, Step.RING))
     assert elsewhere.pieces == monitored.pieces
+
+
+def test_cluster_is_not_called_stopped_before_all_nodes_have_answered() -> None:
+    stopped = states.at(Step.NODES, conf="totem {\n}\n")
+    waiting = replace(stopped, nodes=(stopped.nodes[0], *(replace(node, facts=None) for node in stopped.nodes[1:])))
+    assert "not running yet" in render_header(stopped, CONTEXT).plain
+    assert "not checked yet" in render_header(waiting, CONTEXT).plain
