@@ -121,8 +121,13 @@ class Causality:
     def _is_joint_stop(self, episode: Episode, stop: LogEvent) -> bool:
         if not episode.begins_with_stop or stop.at - episode.first > QUIET:
             return False
-        is_further_node = all(line.node != stop.node for line in episode.of(Signal.STOP))
-        return is_further_node and self._has_same_outcome(episode, stop)
+        earlier = episode.of(Signal.STOP)
+        if any(line.node == stop.node for line in earlier) or not self._has_same_outcome(episode, stop):
+            return False
+        if all(has_started_since(self._index, line, stop.at) for line in earlier):
+            # The others were only restarted, so a node that stays stopped has another reason.
+            return has_started_since(self._index, stop, stop.at + QUIET)
+        return True
 
     def _has_same_outcome(self, episode: Episode, stop: LogEvent) -> bool:
         return stopped_part(self._index, episode.signals[0][1]) == stopped_part(self._index, stop)

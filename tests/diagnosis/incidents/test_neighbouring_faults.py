@@ -286,3 +286,20 @@ def test_change_before_the_last_good_start_does_not_explain_a_crash(has_started:
     start = f"20 b {STARTING}\n21 b corosync [TOTEM ] A new membership (2.a) was formed. Members joined: 2"
     crash = "60 b systemd corosync.service: Main process exited, code=dumped, status=6/ABRT"
     assert sum(change.is_cause for change in only_incident(edit, start * has_started, crash).changes) == count
+
+
+def restarted(at: float, node: str) -> str:
+    return f"{at} {node} {STOP}\n{at + 1} {node} {STARTING}"
+
+
+@pytest.mark.parametrize(
+    ("texts", "nodes"),
+    [
+        ((restarted(0, "a"), restarted(3, "b"), f"6 c {STOP}"), [("a", "b"), ("c",)]),
+        ((restarted(0, "a"), restarted(3, "b"), restarted(6, "c")), [("a", "b", "c")]),
+        ((f"0 a {STOP}", f"3 b {STOP}", f"6 c {STOP}"), [("a", "b", "c")]),
+    ],
+    ids=["stop after restarts", "rolling restart", "stop of all nodes"],
+)
+def test_node_that_stays_stopped_is_not_part_of_a_finished_restart(texts: tuple[str], nodes: list[tuple[str]]) -> None:
+    assert [tuple(incident.nodes) for incident in incidents(*texts)] == nodes
