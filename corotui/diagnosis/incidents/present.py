@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
-from statistics import median
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to
 from corotui.diagnosis.incidents.evidence import Damage
 from corotui.diagnosis.incidents.model import Incident
-
-_MISSED_ROUNDS = 2  # a loop is over once it has left out this many
-_LONGEST_ROUND = 600.0  # seconds; between the rounds of a slower loop, the cluster counts as working
+from corotui.monitor.stability.recurrence import is_overdue
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,10 +56,7 @@ def _is_shared(present: Sequence[Damage], past: Sequence[Damage]) -> bool:
 
 def is_recurring(incident: Incident, now: float) -> bool:
     """True for a loop whose next round is not overdue. The cluster can look healthy between two rounds."""
-    if incident.loop is None:
-        return False
-    interval = median(later - earlier for earlier, later in pairwise(incident.loop.times))
-    return now - incident.loop.last <= _MISSED_ROUNDS * min(interval, _LONGEST_ROUND)
+    return incident.loop is not None and not is_overdue(incident.loop.times, now)
 
 
 def onsets(incident: Incident) -> tuple[float, ...]:

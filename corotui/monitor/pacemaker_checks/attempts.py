@@ -10,7 +10,6 @@ The CIB has only the last failure. The log also shows the earlier attempts, and 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
 
 from corotui.classes import dataclass
 from corotui.monitor.pacemaker_checks.host import LoggedResult
@@ -42,10 +41,6 @@ class Attempts:
     def last_action(self, resource: str, node: str) -> AgentAction:
         """Return the last failure in place of a record in the CIB. Its exit code is unknown."""
         return AgentAction(resource, node, self.failures[-1].task, int(self.failures[-1].at))
-
-    @property
-    def longest_pause(self) -> float:
-        return max((later.at - earlier.at for earlier, later in pairwise(self.failures)), default=0.0)
 
 
 def last_attempts(results: Sequence[LoggedResult]) -> Attempts:

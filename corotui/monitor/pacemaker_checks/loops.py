@@ -10,6 +10,7 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_clock
 from corotui.monitor.pacemaker_checks.attempts import LONGEST_PAUSE, MONITOR, RETRIED_TASKS
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.stability.recurrence import expected_within
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.status_inference import dependents_of
@@ -77,7 +78,7 @@ def _is_repeated(view: PacemakerView, resource: Resource, failure: AgentAction) 
     if failure.task == MONITOR and count < MANY_FAILURES and (has_recovered or not attempts.failures):
         return False
     if has_recovered:
-        settled = max(_SETTLED, 2 * attempts.longest_pause) + failure.interval
+        settled = max(_SETTLED, expected_within([item.at for item in attempts.failures])) + failure.interval
         return failure.task == MONITOR and view.age(failure) < settled
     is_retrying = any((action.resource, action.node) == (resource.name, failure.node) for action in view.cib.pending)
     return is_retrying or view.age(failure) < LONGEST_PAUSE

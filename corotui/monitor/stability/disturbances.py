@@ -215,7 +215,7 @@ def _link_failures(
         ends = [_recovery(lines, event) for event in group]
         seconds = None if inf in ends else round(max(ends) - at, 2)
         failure = with_suspects(lines, Disturbance(DisturbanceKind.LINK_FAILURE, at, seconds), at, group)
-        # The nodes of corosync 2 mark a ring as faulty one after another.
+        # The nodes of corosync 2 mark a ring as faulty at different times.
         is_known = at < down_until.get((failure.link, failure.nodes), -inf)
         if not is_known and (failure.cause is DisturbanceCause.NETWORK or not _is_during_loss(lines, at, losses)):
             down_until[failure.link, failure.nodes] = at + (seconds or 0.0)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.monitor.stability.model import MANY_FAILURES, Disturbance, DisturbanceKind, FlappingLink
+from corotui.monitor.stability.recurrence import expected_within
 
 _SHORTEST_CALM = 60.0  # seconds without a failure after which a link may have stopped flapping
 _LONGEST_CALM = 600.0
@@ -66,8 +67,7 @@ def _flapping(series: list[Disturbance], disturbances: Sequence[Disturbance], no
     """The series lasts while the link keeps its pace, and until the next other fault of its link or its nodes."""
     last = series[-1]
     ends = common_ends(series) or ()
-    interval = (last.at - series[-MANY_FAILURES].at) / (MANY_FAILURES - 1)
-    calm = min(_LONGEST_CALM, max(_SHORTEST_CALM, 2 * interval))
+    calm = min(_LONGEST_CALM, max(_SHORTEST_CALM, expected_within([item.at for item in series])))
     awaited_until = last.extent.until + calm
     longest = max(item.seconds or 0.0 for item in series[-MANY_FAILURES:])
     patience = min(_LONGEST_FAILURE, max(_SHORT_FAILURE, 2 * longest))

@@ -60,7 +60,7 @@ class KnownCause(StrEnum):
     """A known event that has caused a disturbance, which therefore says nothing about the ring's reliability."""
 
     FENCING = "fencing"
-    """The fencing of the node came first, whoever requested it."""
+    """The fencing of the node came first. It may have been requested by Pacemaker or by an operator."""
     CRASH = "crash"
     """systemd has logged that corosync crashed or was killed."""
     SETTING = "setting"

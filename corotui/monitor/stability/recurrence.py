@@ -1,4 +1,7 @@
-"""Decides whether something that has happened repeatedly is still going on. Pure."""
+"""Decides whether something that has happened repeatedly is still going on. Pure.
+
+All views use this rule for all loops: of a resource, a daemon or a link.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,12 @@ GRACE = 10.0
 """Seconds by which a repetition may be late."""
 
 
+def expected_within(times: Sequence[float]) -> float:
+    """Return the seconds after the last of these times within which the next repetition is expected."""
+    pause = max((later - earlier for earlier, later in pairwise(times[-3:])), default=0.0)
+    return 1.5 * pause + GRACE
+
+
 def is_overdue(times: Sequence[float], now: float) -> bool:
-    """True if something that happened at these times, at least twice, should have happened again by now."""
-    pause = max(later - earlier for earlier, later in pairwise(times[-3:]))
-    return now - times[-1] > 1.5 * pause + GRACE
+    """True if something that happened at these times should have happened again by now."""
+    return now - times[-1] > expected_within(times)
