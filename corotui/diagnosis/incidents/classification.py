@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from corotui.diagnosis.incidents.drafts import Draft
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
@@ -17,6 +17,9 @@ from corotui.diagnosis.incidents.model import (
 from corotui.diagnosis.incidents.signals import Signal
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
+
+Result = tuple[IncidentKind, Sequence[str]]
+"""A kind of incident, and the nodes to which it has happened."""
 
 _PLANNED_KINDS = {"reboot": IncidentKind.PLANNED_REBOOT, "restart": IncidentKind.PLANNED_RESTART}
 
@@ -56,44 +59,81 @@ def _is_own_hold(index: EventIndex, skipped: LogEvent) -> bool:
     return False
 
 
-def classify(index: EventIndex, draft: Draft, inquorate: Sequence[str]) -> tuple[IncidentKind, Sequence[str]]:
+def classify(index: EventIndex, draft: Draft, inquorate: Sequence[str]) -> Result:
     """Return the most severe result of an episode, and the nodes that it affected."""
+    if draft.episode.is_empty:
+        return _interruption(draft)
+    for kind, nodes in _results(index, draft, inquorate):
+        if nodes:
+            return kind, nodes
+    return IncidentKind.TOKEN_LOST, [draft.trigger.node]
+
+
+def _interruption(draft: Draft) -> Result:
+    """Return the result of an outage that no failure has caused."""
+    nodes: list[str] = []
+    for downtime in draft.downtimes:
+        if downtime.resource == draft.trigger.subject:
+            nodes += downtime.nodes[:1]
+    if draft.trigger.user:
+        return IncidentKind.PLANNED_INTERRUPTION, nodes
+    return IncidentKind.SERVICE_INTERRUPTED, nodes
+
+
+def _results(index: EventIndex, draft: Draft, inquorate: Sequence[str]) -> Iterator[Result]:
+    """Yield the possible results, the most severe first. A result without nodes has not happened."""
     episode = draft.episode
     trigger = draft.trigger
-    fencings = draft.fencings
-    if episode.is_empty:
-        kind = IncidentKind.PLANNED_INTERRUPTION if trigger.user else IncidentKind.SERVICE_INTERRUPTED
-        own = [downtime for downtime in draft.downtimes if downtime.resource == trigger.subject]
-        return kind, [node for downtime in own for node in downtime.nodes[:1]]
-    succeeded = [fencing for fencing in fencings if fencing.outcome is FenceOutcome.SUCCEEDED]
-    resets = [
-        fencing.target
-        for fencing in succeeded
-        if fencing.method in WATCHDOG_METHODS and fencing.confidence is not Confidence.UNKNOWN
-    ]
-    is_orderly = trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) and not fencings
-    is_unexplained_stop = trigger.kind is TriggerKind.UNKNOWN and bool(trigger.subject)
-    stopped = [trigger.node, *(event.node for event in episode.of(Signal.STOP))]
+    yield from _fencing_results(draft)
+    yield IncidentKind.UNEXPECTED_REBOOT, [reboot.node for reboot in episode.reboots if reboot.orderly is False]
+    yield from _stop_results(index, draft)
     crashed = list(dict.fromkeys(event.node for event in episode.of(Signal.CRASH)))
-    has_majority = any(node not in inquorate for node in index.nodes if node not in draft.lost_nodes)
-    has_majority = has_majority and not trigger.is_side_unknown
-    results = (
-        (IncidentKind.WATCHDOG_RESET, resets),
-        (IncidentKind.FENCED, [fencing.target for fencing in succeeded]),
-        (IncidentKind.FENCING_FAILED, [item.target for item in fencings if item.outcome is FenceOutcome.FAILED]),
-        (IncidentKind.UNEXPECTED_REBOOT, [reboot.node for reboot in episode.reboots if reboot.orderly is False]),
-        (IncidentKind.DAEMON_FAILED, _failed_starts(index, draft) if is_orderly else []),
-        (_orderly_kind(trigger), stopped if is_orderly else []),
-        (IncidentKind.FENCING_DECIDED, [item.target for item in fencings if trigger.kind is TriggerKind.ADMINISTRATOR]),
-        (IncidentKind.DAEMON_STOPPED, stopped if is_unexplained_stop else []),
-        (IncidentKind.DAEMON_FAILED, crashed if trigger.kind is TriggerKind.DAEMON_DIED and crashed[1:] else []),
-        (IncidentKind.QUORUM_LOST, [] if has_majority and draft.lost_nodes else inquorate),
-        (IncidentKind.NODE_LOST, draft.lost_nodes),
-        (IncidentKind.DAEMON_FAILED, crashed),
-        (IncidentKind.DAEMON_FAILED, [trigger.node] if trigger.kind is TriggerKind.DAEMON_DIED else []),
-        (IncidentKind.NODE_LOST, [trigger.node] if fencings and trigger.kind is TriggerKind.UNREACHABLE else []),
-        (IncidentKind.RESOURCE_FAILED, [event.target for event in episode.of(Signal.RESOURCE)]),
-        (IncidentKind.FENCING_DECIDED, [fencing.target for fencing in fencings]),
-        (IncidentKind.DAEMON_STOPPED, [event.node for event in episode.of(Signal.STOP)]),
-    )
-    return next(((kind, nodes) for kind, nodes in results if nodes), (IncidentKind.TOKEN_LOST, [trigger.node]))
+    if trigger.kind is TriggerKind.DAEMON_DIED and len(crashed) > 1:
+        yield IncidentKind.DAEMON_FAILED, crashed
+    if not draft.lost_nodes or not _has_majority(index, draft, inquorate):
+        yield IncidentKind.QUORUM_LOST, inquorate
+    yield IncidentKind.NODE_LOST, draft.lost_nodes
+    yield IncidentKind.DAEMON_FAILED, crashed
+    if trigger.kind is TriggerKind.DAEMON_DIED:
+        yield IncidentKind.DAEMON_FAILED, [trigger.node]
+    if trigger.kind is TriggerKind.UNREACHABLE and draft.fencings:
+        yield IncidentKind.NODE_LOST, [trigger.node]
+    yield IncidentKind.RESOURCE_FAILED, [event.target for event in episode.of(Signal.RESOURCE)]
+    yield IncidentKind.FENCING_DECIDED, [fencing.target for fencing in draft.fencings]
+    yield IncidentKind.DAEMON_STOPPED, [event.node for event in episode.of(Signal.STOP)]
+
+
+def _fencing_results(draft: Draft) -> Iterator[Result]:
+    reset = []
+    fenced = []
+    failed = []
+    for fencing in draft.fencings:
+        if fencing.outcome is FenceOutcome.FAILED:
+            failed.append(fencing.target)
+        elif fencing.outcome is FenceOutcome.SUCCEEDED:
+            fenced.append(fencing.target)
+            if fencing.method in WATCHDOG_METHODS and fencing.confidence is not Confidence.UNKNOWN:
+                reset.append(fencing.target)
+    yield IncidentKind.WATCHDOG_RESET, reset
+    yield IncidentKind.FENCED, fenced
+    yield IncidentKind.FENCING_FAILED, failed
+
+
+def _stop_results(index: EventIndex, draft: Draft) -> Iterator[Result]:
+    """Yield the results of an episode that begins with an orderly stop."""
+    trigger = draft.trigger
+    stopped = [trigger.node, *(event.node for event in draft.episode.of(Signal.STOP))]
+    if trigger.kind in (TriggerKind.ADMINISTRATOR, TriggerKind.PACKAGE) and not draft.fencings:
+        yield IncidentKind.DAEMON_FAILED, _failed_starts(index, draft)
+        yield _orderly_kind(trigger), stopped
+    elif trigger.kind is TriggerKind.ADMINISTRATOR:
+        yield IncidentKind.FENCING_DECIDED, [fencing.target for fencing in draft.fencings]
+    elif trigger.kind is TriggerKind.UNKNOWN and trigger.subject:
+        yield IncidentKind.DAEMON_STOPPED, stopped
+
+
+def _has_majority(index: EventIndex, draft: Draft, inquorate: Sequence[str]) -> bool:
+    """True if a node that was not lost has kept its quorum."""
+    if draft.trigger.is_side_unknown:
+        return False
+    return any(node not in inquorate and node not in draft.lost_nodes for node in index.nodes)

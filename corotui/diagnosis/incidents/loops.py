@@ -19,6 +19,7 @@ from corotui.diagnosis.incidents.daemons import daemon_name, ended_daemon
 from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind, Loop, Trigger, TriggerKind
+from corotui.diagnosis.incidents.present import last_onset, onsets
 from corotui.diagnosis.incidents.resources import ResourceType, error_shape
 from corotui.diagnosis.incidents.signals import Signal
 from corotui.diagnosis.incidents.timeline import shortened
@@ -138,14 +139,18 @@ def _series(alike: Sequence[Incident], others: Sequence[Sequence[float]]) -> Ite
     links = [_follows(alike, gaps, position, others) for position in range(len(gaps))]
     rounds = [alike[0]]
     for position, later in enumerate(alike[1:]):
-        # A repair that does not help only delays the next round.
-        is_resumed = 0 < position < len(gaps) - 1 and links[position - 1] and links[position + 1]
-        is_resumed = is_resumed and gaps[position] <= _MAX_DELAY * max(gaps[position - 1], gaps[position + 1])
-        if not links[position] and not is_resumed:
+        if not links[position] and not _is_resumed(gaps, links, position):
             yield rounds
             rounds = []
         rounds.append(later)
     yield rounds
+
+
+def _is_resumed(gaps: Sequence[float], links: Sequence[bool], position: int) -> bool:
+    """True if the loop runs before and after a gap. A repair that does not help only delays the next round."""
+    if position in (0, len(gaps) - 1) or not links[position - 1] or not links[position + 1]:
+        return False
+    return gaps[position] <= _MAX_DELAY * max(gaps[position - 1], gaps[position + 1])
 
 
 def _follows(
@@ -154,18 +159,16 @@ def _follows(
     """True if the incident after a gap is the next round: nothing else has happened in it, or it keeps the rhythm."""
     earlier = alike[position]
     later = alike[position + 1]
-    if not belongs_to(moment(later.start), lasting(earlier.start, _last_round(earlier) + LONGEST_ROUND)):
+    if not belongs_to(moment(later.start), lasting(earlier.start, last_onset(earlier) + LONGEST_ROUND)):
         return False
     equal = _count_equal(gaps, position)
-    if any(bisect_left(times, later.start - _SIMULTANEOUS) > bisect_right(times, earlier.start) for times in others):
-        return equal >= _MIN_ROUNDS
+    for times in others:
+        is_interrupted = bisect_left(times, later.start - _SIMULTANEOUS) > bisect_right(times, earlier.start)
+        if is_interrupted:
+            return equal >= _MIN_ROUNDS
     is_late = position >= 2 and gaps[position] > _MAX_DELAY * max(gaps[position - 2 : position])
     has_many_reasons = later.trigger.kind in (*_ORDERLY, *_UNSPECIFIC)
     return equal > 1 or not (is_late or has_many_reasons)
-
-
-def _last_round(incident: Incident) -> float:
-    return incident.start if incident.loop is None else incident.loop.last
 
 
 def _count_equal(gaps: Sequence[float], position: int) -> int:
@@ -184,7 +187,10 @@ def _without_repairs(later: Incident, first: Incident) -> Incident:
     """Return a second round. The fault is older than any change since the first round, so none of them caused it."""
     if any(_destructive_causes(later)) or later.trigger.kind in _ORDERLY:
         return later
-    changes = [replace(change, is_cause=False) if change.at > first.start else change for change in later.changes]
+    changes = []
+    for change in later.changes:
+        is_cause = change.is_cause and change.at <= first.start
+        changes.append(replace(change, is_cause=is_cause))
     return replace(later, changes=tuple(changes))
 
 
@@ -194,13 +200,15 @@ def _merged(rounds: Sequence[Incident]) -> Incident:
     times: list[float] = []
     nodes: list[str] = []
     for incident in rounds:
-        times += incident.loop.times if incident.loop else (incident.start,)
+        times += onsets(incident)
         nodes += incident.loop.nodes if incident.loop else (incident.trigger.node,)
     entries = sorted((entry for incident in rounds for entry in incident.timeline), key=TIME)
     # A failed retry prolongs the outage of the round before it.
     downtimes = {id(downtime): downtime for incident in rounds for downtime in incident.downtimes}
-    measures = {measure.kind: measure for incident in reversed(rounds) for measure in incident.prevention}
-    known = {measure.kind for measure in first.prevention}
+    prevention = list(first.prevention)
+    for incident in rounds[1:]:
+        known = {measure.kind for measure in prevention}
+        prevention += [measure for measure in incident.prevention if measure.kind not in known]
     return replace(
         first,
         kind=kind,
@@ -210,6 +218,6 @@ def _merged(rounds: Sequence[Incident]) -> Incident:
         fencings=tuple(fencing for incident in rounds for fencing in incident.fencings),
         downtimes=tuple(downtimes.values()),
         promotions=tuple(promotion for incident in rounds for promotion in incident.promotions),
-        prevention=(*first.prevention, *(measure for measure in measures.values() if measure.kind not in known)),
+        prevention=tuple(prevention),
         loop=_loop(times, nodes, [incident.trigger.evidence[-1] for incident in rounds]),
     )

@@ -15,16 +15,9 @@ from corotui.diagnosis.incidents.daemons import erases_attributes
 from corotui.diagnosis.incidents.downtime import service_downtime
 from corotui.diagnosis.incidents.drafts import MAX_OVERLAPPING, Draft
 from corotui.diagnosis.incidents.index import TIME, EventIndex
-from corotui.diagnosis.incidents.interruptions import (
-    action_line,
-)
+from corotui.diagnosis.incidents.interruptions import action_line
 from corotui.diagnosis.incidents.loss import LOOKBACK
-from corotui.diagnosis.incidents.model import (
-    Downtime,
-    LoggedChange,
-    LoggedChangeKind,
-    TriggerKind,
-)
+from corotui.diagnosis.incidents.model import Downtime, LoggedChange, LoggedChangeKind, TriggerKind
 from corotui.diagnosis.incidents.node_failures import reboot_failures
 from corotui.diagnosis.incidents.outages import TrackedOutage, find_outages
 from corotui.stack.logs.model import LogEvent
@@ -36,28 +29,40 @@ _AFTER_UPDATE = 2.0  # seconds from an update of the CIB until Pacemaker stops a
 
 def assign_outages(index: EventIndex, drafts: Sequence[Draft], changes: Sequence[LoggedChange]) -> list[Downtime]:
     """Give each draft the downtimes that it caused. Return the other downtimes."""
-    by_failure = {id(failure): draft for draft in drafts for failure in draft.failures}
-    by_event = {id(event): draft for draft in drafts for _, event in draft.episode.signals}
-    by_event |= {id(reboot.event): draft for draft in drafts for reboot in draft.episode.reboots}
+    owner_by_id = _owners_of_evidence(drafts)
     failures = [failure for draft in drafts for failure in draft.failures]
     unexplained = []
     for outage in find_outages(index, (*failures, *reboot_failures(index))):
         downtime = service_downtime(index, outage)
         if downtime is None:
             continue
-        cause = by_failure.get(id(outage.node_failure)) or by_event.get(id(outage.evidence[0]))
+        cause = owner_by_id.get(id(outage.node_failure)) or owner_by_id.get(id(outage.evidence[0]))
         if cause is None:
             action = action_line(index, downtime)
             if action in index.transitions or not _follows_reconfiguration(changes, outage):
                 cause = _cause_of_action(index, drafts, outage, action)
         # A start that fails during the recovery prolongs the outage, and may be an incident of its own.
-        prolonging = [by_event.get(id(event)) for event in outage.evidence if event.ok is False]
+        prolonging = [owner_by_id.get(id(event)) for event in outage.evidence if event.ok is False]
         owners = {id(draft): draft for draft in (cause, *prolonging) if draft is not None}
         for draft in owners.values():
             draft.downtimes.append(downtime)
         if not owners and downtime.nodes and not downtime.may_be_clone:
             unexplained.append(downtime)
     return unexplained
+
+
+def _owners_of_evidence(drafts: Sequence[Draft]) -> dict[int, Draft]:
+    """Return the draft of each node failure, signal and boot, by the `id` of the failure or the line."""
+    owners = {}
+    for draft in drafts:
+        for failure in draft.failures:
+            owners[id(failure)] = draft
+        for _, event in draft.episode.signals:
+            owners[id(event)] = draft
+    for draft in drafts:
+        for reboot in draft.episode.reboots:
+            owners[id(reboot.event)] = draft
+    return owners
 
 
 def _follows_reconfiguration(changes: Sequence[LoggedChange], outage: TrackedOutage) -> bool:
@@ -100,11 +105,17 @@ def _reaction(index: EventIndex, draft: Draft, at: float, *, is_decision: bool) 
     """
     episode = draft.episode
     trigger = draft.trigger
-    began = trigger.evidence[0].at if trigger.kind is TriggerKind.STOP_FAILED else trigger.at  # its first failure
+    began = trigger.at
+    if trigger.kind is TriggerKind.STOP_FAILED:
+        began = trigger.evidence[0].at  # the failure that led to the stop
     if not began - 1 <= at <= draft.reacted or index.was_idle(at, began):
         return None
     position = bisect_right(episode.signals, at + _SAME_RUN, key=lambda signal: signal[1].at)
-    last = episode.signals[position - 1][1].at if position else at
+    last = at
+    since = began - 1
+    if position:
+        last = episode.signals[position - 1][1].at
+        since = min(last, at)
     if not episode.signals and at < episode.first:
         return None  # no node has noticed that this one was down
     if is_decision and (episode.settled_at(index, last) < at or index.joins(last + 1e-6, at)):
@@ -114,4 +125,4 @@ def _reaction(index: EventIndex, draft: Draft, at: float, *, is_decision: bool) 
         subjects = {node for node, daemon in episode.ends if erases_attributes(daemon)}.union(episode.failed_on)
         if not subjects:
             return None
-    return lasting(min(last, at) if position else began - 1, draft.reacted, subjects)
+    return lasting(since, draft.reacted, subjects)

@@ -67,10 +67,11 @@ def add_reboot(index: EventIndex, episodes: list[Episode], reboot: Reboot) -> No
         for episode in involved
         if episode.signals[0][0] is Signal.LOSS and 0 < episode.first - reboot.at <= UNTIL_NOTICED / 2
     ]
-    if after and _has_rejoined(index, reboot, after[0].first):
-        after = []
-    if before or (after and not reboot.orderly):
-        (before[-1] if before else after[0]).reboots.append(reboot)
+    if before:
+        before[-1].reboots.append(reboot)
+        return
+    if after and not reboot.orderly and not _has_rejoined(index, reboot, after[0].first):
+        after[0].reboots.append(reboot)
         return
     if reboot.orderly is not False:
         return

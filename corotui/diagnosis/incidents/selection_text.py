@@ -18,23 +18,25 @@ def lead_paragraphs(selection: Selection) -> list[str]:
     present = selection.present
     incident = selection.explained
     link = leading_link(selection)
-    first = []
     standing = ""
+    if present is not None and incident is not None:
+        standing = _standing_text(selection, incident, present.at)
+    paragraphs = []
     if present is not None:
-        first.append(f"Now: {present.summary}.")
+        sentences = [f"Now: {present.summary}."]
         if selection.unexplained is not None:
-            first.append(f"{_NO_INCIDENT} that.")
-        elif incident is not None:
-            standing = _standing_text(selection, incident, present.at)
+            sentences.append(f"{_NO_INCIDENT} that.")
         if standing and link is None:
-            first.append(standing)
+            sentences.append(standing)
         if present.problems or selection.lasting:
-            first.append(_SEE_DOCTOR)
-    paragraphs = [" ".join(first)] if first else []
+            sentences.append(_SEE_DOCTOR)
+        paragraphs.append(" ".join(sentences))
     if link is not None:
         paragraphs.append(link_sentence(link).text)
-    if link is not None and incident is not None:
-        paragraphs += ["", standing] if standing else [""]
+        if incident is not None:
+            paragraphs.append("")
+        if standing:
+            paragraphs.append(standing)
     return paragraphs
 
 
