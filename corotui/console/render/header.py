@@ -69,7 +69,7 @@ def render_header(
     overview = overview or make_overview(ring)
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
-    troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles)
+    troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles) or _diagnosed_loops(state)
     if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
@@ -115,6 +115,18 @@ def diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
     started -= {name for finding in diagnosis.findings for name in finding.disturbs}
     outages = [item for item in diagnosis.health.problems if item.kind in _DIAGNOSED and item.subject in started]
     return [Trouble(item.kind, (item.subject,), text=_DIAGNOSED[item.kind]) for item in outages]
+
+
+def _diagnosed_loops(state: WorkflowState) -> list[Trouble]:
+    """Return the loops that only the doctor sees. The monitor finds the cluster healthy between their rounds."""
+    diagnosis = state.current_diagnosis
+    loops = []
+    for problem in diagnosis.problems if diagnosis else ():
+        if problem.disturbs and problem.node:
+            loops.append(Trouble(HealthKind.UNSTABLE, text=f"unstable: repeated restarts on {problem.node}"))
+        elif problem.disturbs:
+            loops.append(Trouble(HealthKind.UNSTABLE, text=f"unstable: repeated failures of {problem.place}"))
+    return loops
 
 
 def known_fencing(state: WorkflowState, overview: Overview, now: float) -> FencingStage:

@@ -72,6 +72,15 @@ def test_header_names_the_cause_of_a_current_diagnosis_only():
         assert ("host firewall" in header.plain) is is_named
 
 
+@pytest.mark.parametrize(("node", "place"), [("node3", ""), (None, "web")])
+def test_header_is_not_healthy_between_two_rounds_of_a_diagnosed_loop(node, place):
+    state = console_states.ring()
+    loop = Finding(Severity.ERROR, "restarts", "", node, place, role=Role.PROBLEM, disturbs=("web",), basis=SEEN)
+    assert "healthy" in render_header(state, RenderContext(80, NOW)).plain
+    header = render_header(replace(state, diagnosis=Diagnosis(NOW, frozenset(), (loop,))), RenderContext(80, NOW)).plain
+    assert ("healthy" in header, (node or place) in header) == (False, True)
+
+
 @pytest.mark.parametrize("code", ["node-unreachable", "pacemaker-stopped", "resource-stopped"])
 def test_cause_is_dropped_if_the_log_of_the_ring_would_not_show_its_end(code):
     assert recorded_causes([replace(EVENT, fields=replace(EVENT.fields, code=code))], ring_with()) == []
