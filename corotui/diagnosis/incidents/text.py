@@ -259,6 +259,13 @@ def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, lis
 def loop_text(loop: Loop) -> str:
     """Describe since when and how often a fault has occurred."""
     place = f" on {format_list(loop.nodes, most=4)}" if loop.nodes else ""
+    first = loop.evidence[0]
+    last = loop.evidence[-1]
+    if first.resource and last.action in ("start", "promote") and last.action != first.action:
+        return (
+            f"The recovery has failed {format_count(loop.count - 1, 'time')}{place}, most recently at "
+            f"{format_clock(loop.last)} in the {last.action} operation."
+        )
     return (
         f"This has happened {loop.count} times{place} since {format_datetime(loop.first)}, "
         f"most recently at {format_clock(loop.last)}."

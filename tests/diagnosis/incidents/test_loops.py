@@ -10,6 +10,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.json_form import report_document
 from corotui.diagnosis.incidents.model import Incident
+from corotui.diagnosis.incidents.text import loop_text
 from tests.support.fencing_logs import ISOLATED, REQUESTED, RETURNED
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 
@@ -151,3 +152,15 @@ def test_failed_retry_after_a_repair_is_a_new_fault_if_its_error_is_new(
     failure = "0 b controld Result of start operation for db on b: error ({})" + SETTLED
     later = shifted(failure.format(reason), 101)
     assert counts(failure.format("port 5432 is in use"), f"100 {between}", later) == expected
+
+
+def test_loop_names_the_operation_that_fails_in_its_retries() -> None:
+    incident = only_incident(
+        FAILED_PROMOTION.replace(
+            "promote operation for db on b: error", "monitor operation for db on b: master (failed)"
+        ),
+        repeated(FAILED_PROMOTION, (5, 10, 15)),
+    )
+    assert (incident.trigger.action, incident.loop.count) == ("monitor", 4)
+    assert "promote" in loop_text(incident.loop)
+    assert "promote" not in loop_text(only_incident(repeated(FAILED_PROMOTION, (0, 5, 10))).loop)
