@@ -49,6 +49,7 @@ def results(text: str) -> tuple[LoggedResult, ...]:
         ("start promote! stop start promote monitor monitor!", 1, 6),  # the promotion was repaired
         ("start! stop start stop start!", 1, 4),
         ("start! stop probe start!", 1, 3),  # a cleanup
+        ("monitor! stop start promote monitor! stop start promote! stop start promote!", 3, 4),  # after a recovery
         ("promote! monitor! demote! stop start promote!", 2, 0),
     ],
 )
@@ -107,6 +108,17 @@ def test_finding_and_step_are_the_same_in_each_phase_and_keep_the_first_error() 
     assert correction(phases[0], STOPPED).parameters == ("check_user",)
     loop = loop_of(phases[1], STOPPED)
     assert (loop.count, loop.since) == (3, results(LOOP)[0].at)
+
+
+@pytest.mark.parametrize(("promoted", "parameters"), [((), ("check_user",)), (("node2",), ())])
+def test_parameter_that_works_on_another_node_is_not_the_step(promoted: tuple[str], parameters: tuple[str]) -> None:
+    resource = replace(STOPPED, nodes=("node2",), promoted=promoted)
+    assert correction(view_of(resource, LOOP), resource).parameters == parameters
+
+
+def test_recovered_resource_counts_only_the_failures_of_the_action_that_it_names() -> None:
+    view = view_of(PROMOTED, f"{LOOP} stop start promote")
+    assert "promotion failed 2 times" in only_finding(view).what
 
 
 def test_later_error_with_a_reason_of_its_own_replaces_the_first() -> None:

@@ -68,7 +68,11 @@ def _with_failure(attempts: Attempts, failure: LoggedResult, succeeded: set[str]
         return new_fault
     failures = (*attempts.failures, failure)
     if failure.task != MONITOR:
-        return new_fault if failure.task in succeeded else Attempts(failures, attempts.first, attempts.floor)
+        if failure.task in succeeded:
+            return new_fault
+        # The resource has worked after each failed monitor but the last, so the earlier ones were other faults.
+        since_first = failures[failures.index(attempts.first or failure) :]
+        return Attempts(since_first, attempts.first, attempts.floor)
     if succeeded.isdisjoint(("start", "promote")):
         return attempts  # the monitor only confirms the failed attempt
     return Attempts(failures, failure, floor) if attempts.failures[-1].task == MONITOR else new_fault

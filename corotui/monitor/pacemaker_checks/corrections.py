@@ -20,6 +20,7 @@ from corotui.monitor.pacemaker_checks.failures import (
     named_paths,
     quotation,
     stated_reason,
+    suspected_parameters,
 )
 from corotui.monitor.pacemaker_checks.host import RequiredUnit
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
@@ -63,7 +64,7 @@ def correction(view: PacemakerView, resource: Resource) -> Correction:
     if step := _object_step(view, resource, failures, first, nodes):
         return Correction(step if view.depth is Depth.SCHEDULER else "")
     messages = _deciding_messages(view, resource, first)
-    parameters = () if first.timed_out else view.config(resource).parameters_in(*messages)
+    parameters = () if first.timed_out else suspected_parameters(view, resource, *messages)
     if view.depth is not Depth.SCHEDULER and not parameters:
         return Correction()
     return Correction(_error_step(view, resource, first, nodes, messages, parameters), parameters)

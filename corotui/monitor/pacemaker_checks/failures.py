@@ -102,7 +102,7 @@ def first_error(view: PacemakerView, resource: Resource, node: str) -> Quote | N
     from corotui.stack.logs.last_errors import gives_reason  # see `errors_in`
 
     def is_telling(text: str) -> bool:
-        return gives_reason(text) or bool(view.config(resource).parameters_in(text))
+        return gives_reason(text) or bool(suspected_parameters(view, resource, text))
 
     quotes = _quotes_in(view, resource, view.log(resource.name, node))
     last = [quote.text for quote in quotes[:1] if quote.gravity >= Gravity.WARNING]
@@ -112,13 +112,25 @@ def first_error(view: PacemakerView, resource: Resource, node: str) -> Quote | N
     return first[0] if is_telling(first[0].text) or not any(last) else None
 
 
+def suspected_parameters(view: PacemakerView, resource: Resource, *messages: str) -> tuple[str, ...]:
+    """Return the parameters whose values are in the messages, unless they work on a node without a failure.
+
+    A parameter applies to all nodes, so its change would restart the working instances.
+    """
+    failures = view.failures(resource)
+    working = set(resource.working) - {failure.node for failure in failures}
+    if any(failure.task == "promote" for failure in failures):
+        working &= set(resource.promoted)
+    return () if working else view.config(resource).parameters_in(*messages)
+
+
 def _quotes_in(
     view: PacemakerView, resource: Resource, lines: Sequence[str], *, is_standby: bool = False
 ) -> list[Quote]:
     quotes = errors_in(lines, is_unit=bool(systemd_unit(resource.agent)), is_standby=is_standby)
     # Of the gravest messages, one with the value of a parameter says best what to correct.
     for quote in quotes:
-        if quote.gravity >= quotes[0].gravity and view.config(resource).parameters_in(quote.text):
+        if quote.gravity >= quotes[0].gravity and suspected_parameters(view, resource, quote.text):
             return [quote, *(other for other in quotes if other is not quote)]
     return quotes
 

@@ -162,12 +162,18 @@ def loop_obstacles(view: PacemakerView, resource: Resource) -> tuple[Obstacle, .
     return tuple(failure_obstacle(view, resource, item, is_counted=False) for item in loop.failures) if loop else ()
 
 
+def _repetitions(view: PacemakerView, failure: AgentAction) -> int:
+    """Return how often this action has failed. Only the log tells its failures from those of other actions."""
+    logged = view.attempts(failure.resource, failure.node).failures
+    return sum(result.task == failure.task for result in logged) or failure_count(view, failure)
+
+
 def failure_obstacle(
     view: PacemakerView, resource: Resource, failure: AgentAction, *, is_counted: bool = True
 ) -> Obstacle:
     """Return the obstacle for a failed action. Its detail is a clause that lacks only the node."""
     count = view.cib.fail_counts.get(resource.name, {}).get(failure.node, 0)
-    repetitions = failure_count(view, failure) if is_counted and count < INFINITY else 0
+    repetitions = _repetitions(view, failure) if is_counted and count < INFINITY else 0
     times = f" {repetitions} times" if repetitions > 1 else ""
     task = "promotion" if failure.task == "promote" else failure.task
     subject = f"its {task} {failure_verb(failure)}{times}"
