@@ -355,12 +355,18 @@ class Causality:
         return any(is_same_failure(other, event) for other in recent)
 
     def _is_separate_failure(self, episode: Episode, event: LogEvent) -> bool:
-        """True if a resource fails after the recovery, or in a start that no recovery has caused."""
+        """True if a resource fails after the recovery, or if the recovery of another one has left it alone.
+
+        The scheduler stops or restarts every resource that depends on the failed one.
+        """
         if event.action == "recover" and event.resource in episode.failed_on:
             return False
         if episode.settled_at(self._index, episode.last) < event.at:
             return True
-        if event.action != "start" or event.resource in episode.failed_on or not episode.has_only(Signal.RESOURCE):
+        if event.resource in episode.failed_on or not episode.has_only(Signal.RESOURCE):
+            return False
+        is_decided = self._index.has(LogKind.TRANSITION, episode.first, event.at, "")
+        if event.action != "start" and not (event.action == "monitor" and is_decided):
             return False
         reactions = self._index.find((LogKind.RESOURCE_ACTION, LogKind.OPERATION_RESULT), episode.first, event.at)
         return not any(item.resource == event.resource and item.action in _INTERRUPTING for item in reactions)

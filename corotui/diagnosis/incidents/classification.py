@@ -98,9 +98,16 @@ def _results(index: EventIndex, draft: Draft, inquorate: Sequence[str]) -> Itera
         yield IncidentKind.DAEMON_FAILED, [trigger.node]
     if trigger.kind is TriggerKind.UNREACHABLE and draft.fencings:
         yield IncidentKind.NODE_LOST, [trigger.node]
-    yield IncidentKind.RESOURCE_FAILED, [event.target for event in episode.of(Signal.RESOURCE)]
+    yield IncidentKind.RESOURCE_FAILED, _failed_on(draft)
     yield IncidentKind.FENCING_DECIDED, [fencing.target for fencing in draft.fencings]
     yield IncidentKind.DAEMON_STOPPED, [event.node for event in episode.of(Signal.STOP)]
+
+
+def _failed_on(draft: Draft) -> list[str]:
+    """Return the nodes on which the resource of the trigger has failed, or else those of any resource."""
+    failures = draft.episode.of(Signal.RESOURCE)
+    own = [event for event in failures if event.resource == draft.trigger.subject]
+    return [event.target for event in own or failures]
 
 
 def _fencing_results(draft: Draft) -> Iterator[Result]:

@@ -303,3 +303,28 @@ def restarted(at: float, node: str) -> str:
 )
 def test_node_that_stays_stopped_is_not_part_of_a_finished_restart(texts: tuple[str], nodes: list[tuple[str]]) -> None:
     assert [tuple(incident.nodes) for incident in incidents(*texts)] == nodes
+
+
+def crash_during_recovery(reaction: str) -> str:
+    return f"""
+0 b controld Result of monitor operation for db on b: not running
+0.1 a schedulerd Actions: Recover db ( b )
+{reaction}
+0.2 {TRANSITION}
+4 b controld Result of monitor operation for web on b: not running
+20 b controld Result of start operation for db on b: ok
+21 a schedulerd Actions: Recover web ( b -> c )
+22 c controld Result of start operation for web on c: not installed
+"""
+
+
+def test_resource_that_fails_during_the_recovery_of_an_independent_one_has_its_own_incident() -> None:
+    found = incidents(crash_during_recovery(""))
+    assert [(item.trigger.subject, item.nodes) for item in found] == [("db", ("b",)), ("web", ("b", "c"))]
+
+
+def test_failure_of_a_dependent_resource_is_an_effect_and_adds_no_node() -> None:
+    incident = only_incident(
+        crash_during_recovery("0.1 a schedulerd Actions: Restart web ( b ) due to required db start")
+    )
+    assert (incident.trigger.subject, incident.nodes) == ("db", ("b",))
