@@ -172,6 +172,14 @@ async def test_url_passes_below_status_400_with_either_client(client, url, tmp_p
     assert "a=" not in results[0].request
 
 
+@pytest.mark.parametrize(("client", "outcome"), [("python3", CheckOutcome.PASSED), ("", CheckOutcome.NOT_RUN)])
+async def test_broken_client_does_not_fail_a_working_url(client, outcome, url, tmp_path, monkeypatch) -> None:
+    install_only(client, tmp_path, monkeypatch)
+    for name in {"curl", "python3"} - {client}:
+        (tmp_path / name).symlink_to("/bin/false")
+    assert (await run_check("web", f"{url}/200", "node1", shell)).outcome is outcome
+
+
 async def test_url_is_not_checked_without_a_client(url, tmp_path, monkeypatch) -> None:
     install_only("", tmp_path, monkeypatch)
     assert (await run_check("web", f"{url}/200", "node1", shell)).outcome is CheckOutcome.NOT_RUN

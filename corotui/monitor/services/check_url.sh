@@ -1,11 +1,12 @@
 # The command for a check that is a URL, which is in `url`. A status below 400 passes. It uses no proxy and no redirect.
+# A client that is broken itself must not look like a failing service.
 # shellcheck disable=SC2154
-if command -v curl >/dev/null; then
+if curl -q --version >/dev/null 2>&1; then
     printf 'url = "%s"\n' "$url" | curl -q --silent --show-error --fail --globoff --noproxy '*' -o /dev/null -K -
     exit
 fi
 for python in python3 /usr/libexec/platform-python; do
-    command -v "$python" >/dev/null || continue
+    "$python" -I -S -c "import http.client" >/dev/null 2>&1 || continue
     printf %s "$url" | "$python" -I -S -c '
 import http.client, signal, sys, urllib.parse
 signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -24,5 +25,5 @@ except (OSError, http.client.HTTPException) as error:
 '
     exit
 done
-echo "neither curl nor python3 is installed"
+echo "neither curl nor python3 is installed and working"
 exit 127
