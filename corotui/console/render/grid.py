@@ -63,7 +63,7 @@ _CELL_LOOKS: dict[InstanceState, tuple[str, str, StyleName]] = {
 }
 """The glyph, word and style of each state that is not an action in progress."""
 _CHECK_NOTES: dict[CheckOutcome, tuple[str, str, StyleName]] = {
-    CheckOutcome.PASSED: ("done", "Its check passes on its node.", ""),
+    CheckOutcome.PASSED: ("done", "Its check passes on {node}.", ""),
     CheckOutcome.FAILED: ("failed", "Its check fails.", "broken"),
     CheckOutcome.NOT_RUN: ("needs", "Its check could not run.", "needs"),
     CheckOutcome.NOT_APPROVED: ("needs", "Its check is not approved.", "needs"),
@@ -276,7 +276,8 @@ def render_notes(row: GridRow, context: RenderContext) -> list[Row]:
         rows.extend(context.text(text, style=style, first=StyledLine("  ", mark(glyph))))
 
     if row.check is not None:
-        add(*_CHECK_NOTES[row.check])
+        glyph, sentence, style = _CHECK_NOTES[row.check]
+        add(glyph, sentence.format(node=row.check_node or "its node"), style)
     if row.blocked_shutdowns:
         add("failed", f"The shutdown of {format_list(row.blocked_shutdowns, most=2)} is blocked.", "broken")
     for action in row.blocked_actions[:_MAX_NOTES]:

@@ -96,6 +96,8 @@ class GridRow:
     """The constraints that move and ban commands have left, by the resource, group or clone that they restrict."""
     check: CheckOutcome | None = None
     """The outcome of the service's check; None if it has none, or is not started."""
+    check_node: str = ""
+    """The node on which the check ran. It says nothing about the other instances of a clone."""
     is_untested: bool = False
     """True for a service that no check has shown to serve."""
     doubt: DownDoubt | None = None
@@ -154,7 +156,11 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
 
 def _as_clients_see_it(row: GridRow, ring: Ring) -> GridRow:
     """Return a service's row with the results of its check and its probe."""
-    check = next((result.outcome for result in ring.checks if result.service == row.name), None)
+    check = None
+    for result in ring.checks:
+        if result.service == row.name:
+            check = result.outcome
+            row = replace(row, check_node=result.node)
     attempt = ring.clients.get(row.name)
     state = row.state
     if check is CheckOutcome.FAILED:
