@@ -9,7 +9,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
@@ -39,10 +39,12 @@ from corotui.diagnosis.incidents.model import (
     IncidentReport,
     LoggedChange,
     Promotion,
+    TimelineEntry,
 )
 from corotui.diagnosis.incidents.outage_causes import assign_outages
 from corotui.diagnosis.incidents.quorum_loss import quorum_downtimes
 from corotui.diagnosis.incidents.sides import find_sides
+from corotui.diagnosis.incidents.signals import Signal
 from corotui.diagnosis.incidents.timeline import build_timeline
 from corotui.diagnosis.incidents.unknowns import find_unknowns
 from corotui.stack.logs.kinds import LogKind
@@ -144,7 +146,6 @@ def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> In
     if sides[1:]:
         inquorate += [node for side in sides if not side.has_quorum for node in side.nodes]
     kind, nodes = classify(index, draft, inquorate)
-    promotions = [entry.event for entry in timeline if entry.event.ok and entry.event.action == "promote"]
     incident = Incident(
         kind=kind,
         nodes=tuple(dict.fromkeys(filter(None, nodes))),
@@ -158,7 +159,7 @@ def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> In
         sides=sides,
         loop=retry_loop(index, episode, draft.trigger),
         restarted=restarted_nodes(index, episode, draft.trigger),
-        promotions=tuple(Promotion(event.resource, event.target, event.at, evidence=(event,)) for event in promotions),
+        promotions=tuple(_promotions(draft, timeline)),
     )
     if not episode.is_empty:
         incident = replace(incident, end=max(incident.end, episode.last))
@@ -167,3 +168,13 @@ def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> In
         prevention=find_prevention(index, episode, incident),
         unknowns=tuple(dict.fromkeys(find_unknowns(index, episode, incident))),
     )
+
+
+def _promotions(draft: Draft, timeline: Sequence[TimelineEntry]) -> Iterator[Promotion]:
+    """The failure of a resource explains only the promotion of one that has failed or was down with it."""
+    own = {*draft.episode.failed_on, *(downtime.resource for downtime in draft.downtimes)}
+    for entry in timeline:
+        event = entry.event
+        is_foreign = draft.episode.has_only(Signal.RESOURCE) and event.resource not in own
+        if event.ok and event.action == "promote" and not is_foreign:
+            yield Promotion(event.resource, event.target, event.at, evidence=(event,))

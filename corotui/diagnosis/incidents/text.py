@@ -290,7 +290,8 @@ def cause_text(incident: Incident) -> str:
     if kept.is_trigger:
         request = _request_text(incident.trigger).strip()
         return " ".join(filter(None, (kept_cause_text(kept), request)))
-    return f"{_logged_cause_text(incident)} Later, the doctor also reported another problem. {kept_cause_text(kept)}"
+    later = "Later, the doctor also reported a problem, which may have begun afterwards."
+    return f"{_logged_cause_text(incident)} {later} {kept_cause_text(kept)}"
 
 
 def kept_cause_text(kept: KeptCause) -> str:

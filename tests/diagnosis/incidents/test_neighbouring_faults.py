@@ -328,3 +328,9 @@ def test_failure_of_a_dependent_resource_is_an_effect_and_adds_no_node() -> None
         crash_during_recovery("0.1 a schedulerd Actions: Restart web ( b ) due to required db start")
     )
     assert (incident.trigger.subject, incident.nodes) == ("db", ("b",))
+
+
+def test_promotion_of_another_resource_is_not_part_of_a_failure() -> None:
+    promotion = "1.5 c controld Result of promote operation for {} on c: ok"
+    assert only_incident(CRASHED, promotion.format("st")).promotions == ()
+    assert len(only_incident(CRASHED, promotion.format("db")).promotions) == 1
