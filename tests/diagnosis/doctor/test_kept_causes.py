@@ -190,3 +190,9 @@ def test_incident_that_is_over_is_no_effect_of_a_present_problem(log: str, is_ef
 def test_last_diagnosis_says_why_a_restarted_node_stayed_away() -> None:
     found = causes(PLANNED_STOP, ("daemon-hung", 104, 108), ("authkey-differs", 150, 155))
     assert found == [("authkey-differs", False)]
+
+
+def test_later_suspicion_is_not_kept_for_a_restart() -> None:
+    (event,) = looked(("daemon-hung", 104, 108))
+    suspicion = replace(event, fields=replace(event.fields, is_certain=False))
+    assert with_kept_causes(analyse(log_set(PLANNED_STOP)), [suspicion]).incidents[0].diagnosis is None

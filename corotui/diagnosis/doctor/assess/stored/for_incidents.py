@@ -168,6 +168,8 @@ def _with_cause(incident: Incident, looks: Sequence[_Look]) -> Incident:
     fixed = [look.cause for look in fitting if look.cause.code == chosen.code and look.cause.fix]
     if fixed:
         chosen = replace(chosen, fix=fixed[0].fix, fixed_by=fixed[0].fixed_by, fixed_at=fixed[0].fixed_at)
+    if not is_trigger and not chosen.is_certain and not fixed and failed_subjects(incident)[0].part is Part.COROSYNC:
+        return incident  # the logs explain the stop, and a mere suspicion is most likely about the start after it
     is_certain = chosen.is_certain and (not is_trigger or chosen.at - incident.start <= _AT_THE_TIME)
     incident = replace(incident, diagnosis=replace(chosen, is_certain=is_certain, is_trigger=is_trigger))
     return _without_guesses(incident, chosen) if is_trigger else incident
