@@ -86,12 +86,14 @@ while [ $i -lt "$1" ]; do
   sleep 1
   i=$((i + 1))
 done
+timeout 10 crm_mon -1 >/dev/null 2>&1 || exit 3
 exit 2
 """,
     timeout=START_LIMIT + 60,
 )
-"""Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout.
+"""Script that starts Pacemaker and waits up to the given seconds for the node to rejoin.
 
+On timeout, it exits with 2, or with 3 if crm_mon fails, so that the node may have rejoined.
 If the start fails, or no pacemakerd appears within 10 s, it prints the log of the last minute and exits with 1.
 """
 
@@ -189,6 +191,8 @@ async def start_pacemaker(node: NodePlan, shell: Shell) -> None:
             what = f"Pacemaker did not start (`{node.service_manager.command('start', 'pacemaker')}`)"
             if errors := daemon_errors(lines_of(result.text), "pacemaker"):
                 what += f'. The last error was "{excerpt(errors[0].text.rstrip(". "), 200)}"'
+        elif result.exit_code == 3:
+            what = f"After {START_LIMIT:g} s, `crm_mon -1` still fails, so it is unknown whether the node has rejoined"
         else:
             what = f"The node did not join Pacemaker within {START_LIMIT:g} s"
         raise PacemakerStartError(what, node=shell.node, changed="corosync is running on the node.")

@@ -121,6 +121,15 @@ async def test_start_pacemaker_accepts_online_standby_or_maintenance(
             await start_pacemaker(NodePlan("node1"), machines["node1"])
 
 
+async def test_failing_crm_mon_is_not_a_node_that_did_not_join(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "START_LIMIT", 1.0)
+    machines["node1"].install("crm_mon", "exit 1\n")
+    with pytest.raises(WorkError, match="crm_mon"):
+        await start_pacemaker(NodePlan("node1"), machines["node1"])
+
+
 async def test_corosync_is_not_stopped_if_pacemaker_fails_to_stop() -> None:
     done: list[str] = []
     node = NodePlan("node1", "3.1.7", service_action=ServiceAction.STOP, pacemaker=True)

@@ -173,7 +173,7 @@ async def _wait_for_nodes(run: RolloutRun, limit: float) -> Hold | None:
     async for _ in attempts(limit, _PAUSE):
         if supervisor.has(DeviationKind.MAINTENANCE_ENDED):
             return None
-        missing = await _missing_nodes(run)
+        missing, unread = await _missing_nodes(run)
         if not missing:
             return None
         if supervisor.downtime.ongoing and not has_reacted:
@@ -189,13 +189,19 @@ async def _wait_for_nodes(run: RolloutRun, limit: float) -> Hold | None:
         next_step += (
             f" To let Pacemaker recover now, which may fence {joined(missing)}, run `{MAINTENANCE_OFF}` on a member."
         )
-    return Hold(f"{joined(missing)} did not rejoin", next_step)
+    absent = [name for name in missing if name not in unread]
+    reasons = [f"{joined(absent)} did not rejoin"] if absent else []
+    if unread:
+        reasons.append(f"Pacemaker's state cannot be read on {joined(unread)}")
+        next_step = f"Run `crm_mon --one-shot` on {unread[0]}, and correct its error. {next_step}"
+    return Hold(", and ".join(reasons), next_step)
 
 
-async def _missing_nodes(run: RolloutRun) -> list[str]:
-    """Return the nodes that have not rejoined Pacemaker. Nodes that were lost are not waited for.
+async def _missing_nodes(run: RolloutRun) -> tuple[list[str], list[str]]:
+    """Return the nodes that are not known to have rejoined Pacemaker, and those of them on which crm_mon fails.
 
-    Every node is queried, because the others report a lost node as online until they detect the failure.
+    Nodes that were lost are not waited for. Every node is queried, because the others report a lost node as online
+    until they detect the failure.
     """
     supervisor = run.supervisor
     names = [name for name in pacemaker_nodes(run) if name not in supervisor.nodes_with(DeviationKind.NODE_LOST)]
@@ -207,7 +213,8 @@ async def _missing_nodes(run: RolloutRun) -> list[str]:
     for state in known.values():
         missing += [supervisor.assumed.own_name(node.name) for node in state.members if not node.online]
     lost = supervisor.nodes_with(DeviationKind.NODE_LOST)
-    return list(dict.fromkeys(name for name in missing if name not in lost))
+    unread = [name for name, state in answers.ok.items() if state and state.standing is PacemakerStatus.UNKNOWN]
+    return list(dict.fromkeys(name for name in missing if name not in lost)), unread
 
 
 async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hold | None:
