@@ -242,8 +242,13 @@ STOPPED_LATER = f"""
 
 @pytest.mark.parametrize(
     ("update", "ending"),
-    [((REMOVED,), "removed"), ((REMOVED, ADDED), "ongoing"), ((ADDED, REMOVED), "ongoing")],
-    ids=["deleted", "joins a group", "leaves a group"],
+    [
+        ((REMOVED,), "removed"),
+        ((REMOVED, ADDED), "ongoing"),
+        ((ADDED, REMOVED), "ongoing"),
+        ((shifted(ADDED, -4), REMOVED), "removed"),
+    ],
+    ids=["deleted", "joins a group", "leaves a group", "deleted seconds after its creation"],
 )
 @pytest.mark.parametrize("delay", [1, 20])
 def test_outage_ends_as_removed_only_if_the_resource_is_gone(update: tuple[str], ending: str, delay: int) -> None:
