@@ -62,6 +62,11 @@ async def test_job_is_found_before_the_stop_of_pacemaker_that_delays_corosync() 
     assert (finding.code, "heal.service" in finding.remedies[0].manual) == ("restarts", True)
 
 
+async def test_helper_that_a_query_starts_is_not_the_job_that_restarts() -> None:
+    found = await assess([70, 10], lambda at: [job(at, "systemd-timedated.service"), *restart(at)])
+    assert loops(found) == []
+
+
 async def test_cron_job_is_quoted_without_its_other_arguments() -> None:
     cron = "- (root) CMD (TOKEN=hunter2 /usr/local/bin/heal --key hunter2)"
     found = await assess([330, 30], lambda at: [f"job {at} {cron}", *restart(at, "pacemaker")])

@@ -27,6 +27,7 @@ _LONGEST_PAUSE = 1000.0  # seconds between two ends of a loop; a job may run eve
 _SHORT_PAUSE = 60.0  # seconds within which a second crash is a loop
 _JOB_DELAY = 5.0  # seconds from the start of a job until its command has reached systemd
 _FAILED_START = 30.0  # seconds within which an exit with an error is a failed start
+_BYSTANDERS = ("user@", "user-runtime-dir@", "systemd-", "corotui-")
 _COMPARED = 3  # the last stops for which the script reads the jobs
 
 
@@ -161,9 +162,9 @@ def _requested_at(node: NodeEvidence, end: DaemonEnd) -> float:
 
 
 def _is_of_stack(job: StartedJob) -> bool:
-    """The restart itself starts the cluster's units, a login starts those of its user, and corotui has its own."""
+    """The restart starts the cluster's units, a login those of its user, and a query systemd's own helpers."""
     name = job.unit.removesuffix(".service")
-    return name in (*DAEMON_TAGS, "corosync-notifyd") or name.startswith(("user@", "user-runtime-dir@", "corotui-"))
+    return name in (*DAEMON_TAGS, "corosync-notifyd") or name.startswith(_BYSTANDERS)
 
 
 def _finding(node: NodeEvidence, ends: Sequence[DaemonEnd], what: str, remedy: Remedy) -> Finding:
