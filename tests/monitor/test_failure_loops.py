@@ -18,6 +18,7 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView
 from corotui.monitor.pacemaker_checks.attempts import last_attempts
 from corotui.monitor.pacemaker_checks.corrections import correction
+from corotui.monitor.pacemaker_checks.fencing import fencing_findings
 from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
 from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.view import PacemakerView
@@ -138,6 +139,14 @@ def test_expired_failure_is_taken_from_the_log_during_the_retry() -> None:
     view = view_of(starting, "start! stop start! stop", pending="start")
     view = replace(view, cib=replace(view.cib, failures=(), fail_counts={}))
     assert loop_of(view, starting).count == 2
+
+
+@pytest.mark.parametrize(("running_on", "severity"), [("node1", Severity.INFO), ("node2", Severity.WARNING)])
+def test_failed_probe_of_a_fence_device_is_over_once_it_runs_there(running_on: str, severity: Severity) -> None:
+    device = Resource("db", "stonith:fence_ipmilan", (running_on,))
+    view = view_of(device, "probe!")
+    view = replace(view, state=replace(view.state, fences=True))
+    assert [finding.severity for finding in fencing_findings(view)] == [severity]
 
 
 def test_first_failure_is_not_a_loop() -> None:

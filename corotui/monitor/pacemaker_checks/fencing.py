@@ -23,8 +23,9 @@ from corotui.stack.pacemaker.commands import cleanup_remedy, disable_fencing
 from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
 from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.pacemaker.values import resource_id
+from corotui.stack.pacemaker.values import PROBE, resource_id
 
 _MAX_REASON = 200  # characters
 _PYTHON_WARNING = regex(r":\d+: \w+Warning: ")
@@ -280,12 +281,17 @@ def _fencing_off(view: PacemakerView) -> Finding:
     )
 
 
+def _is_overcome(device: Resource, failure: AgentAction) -> bool:
+    """True if the start of a running device has shown that it works again. A failed start bans its node."""
+    return failure.task == "monitor" or (failure.task == PROBE and failure.node in device.nodes)
+
+
 def _failed_device(view: PacemakerView, device: Resource) -> Finding:
     obstacles = [failure_obstacle(view, device, failure) for failure in view.failures(device)]
     reasons = describe(obstacles, most=2)
     evidence: tuple[Evidence, ...] = obstacle_evidence(view, device, obstacles)
     if obstacles and device.nodes and not device.failed:
-        is_stale = all(failure.task == "monitor" for failure in view.failures(device))
+        is_stale = all(_is_overcome(device, failure) for failure in view.failures(device))
         return Finding(
             Severity.INFO if is_stale else Severity.WARNING,
             "resource-failed-once" if is_stale else DEVICE_DOWN,
