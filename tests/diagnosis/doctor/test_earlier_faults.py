@@ -14,6 +14,7 @@ from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
 from corotui.diagnosis.doctor.checks.latency import latency_high
 from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
+from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling_pause
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from tests.support.doctor_assertions import context_of
@@ -64,11 +65,34 @@ async def test_flapping_link_beside_a_stopped_node_is_only_a_warning(nodes: Node
     assert (found.node, found.severity) == ("node2", Severity.WARNING)
 
 
+async def test_link_that_is_up_now_is_not_blamed_for_nodes_that_are_apart(nodes: Nodes) -> None:
+    cut_off(nodes)
+    (found,) = links_flap(await context_with(nodes, *flaps("node2")))
+    assert found.severity is Severity.WARNING
+
+
+@pytest.mark.parametrize(("has_cause", "count"), [(False, 1), (True, 0)])
+async def test_node_with_a_certain_fault_is_not_also_said_to_keep_leaving(nodes, has_cause: bool, count: int) -> None:
+    absences = [Disturbance(DisturbanceKind.ABSENCE, at, 5, ("node3",)) for at in (-45, -25, -5)]
+    context = await context_with(nodes, *absences)
+    causes = (Finding(Severity.ERROR, "route-missing", "It has no route.", "node3", basis=SEEN),) if has_cause else ()
+    assert len(list(repeated_restarts(replace(context, found=causes)))) == count
+
+
+@pytest.mark.parametrize(("left_at", "is_dormant"), [(-50, False), (-10, True)])
+async def test_pause_does_not_explain_an_absence_that_began_after_it(nodes, left_at: int, is_dormant: bool) -> None:
+    context = await context_with(nodes, Disturbance(DisturbanceKind.ABSENCE, left_at, None, ("node3",)))
+    node = context.node("node3")
+    node = replace(node, journal=(), log=(), view=replace(node.view, last_pause=((node.now - 40) * 1000, 20.0)))
+    node = replace(node, view=replace(node.view, taken_at=time.time()))
+    assert [finding.is_dormant for finding in scheduling_pause(context, node)] == [is_dormant]
+
+
 @pytest.mark.parametrize(("code", "severity"), [("conf-differs", Severity.WARNING), ("no-carrier", Severity.ERROR)])
 async def test_flapping_link_is_not_blamed_for_a_node_that_another_fault_cuts_off(nodes, code, severity) -> None:
     cut_off(nodes)
     cause = Finding(Severity.ERROR, code, "It is broken.", "node3", basis=SEEN)
-    (found,) = links_flap(replace(await context_with(nodes, *flaps("node2")), found=(cause,)))
+    (found,) = links_flap(replace(await context_with(nodes, *flaps("node3")), found=(cause,)))
     assert found.severity is severity
 
 

@@ -141,8 +141,10 @@ def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
     pairs = [(one, other) for one in running for other in running if one < other and set(link.nodes) <= {one, other}]
     severity = Severity.INFO
     if link.is_ongoing:
-        is_apart = any(are_disconnected(context, *pair) for pair in pairs)
-        severity = Severity.ERROR if is_apart else Severity.WARNING
+        apart = [pair for pair in pairs if are_disconnected(context, *pair)]
+        # If the link's own node still reaches a peer, another fault has cut off the node that it does not reach.
+        is_cause = bool(apart) and (len(link.nodes) != 1 or apart == pairs or link.failures[-1].seconds is None)
+        severity = Severity.ERROR if is_cause else Severity.WARNING
     ends = link.nodes or tuple(names)
     down_now = [finding for finding in context.found if link.is_ongoing and _is_interface_of(finding, link, ends)]
     first, last = (format_clock(link.failures[position].at) for position in (0, -1))

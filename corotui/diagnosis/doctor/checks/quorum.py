@@ -23,6 +23,7 @@ from corotui.cluster.finding import (
     Remedy,
     Severity,
 )
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
@@ -41,7 +42,7 @@ from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_
 from corotui.monitor.pacemaker_checks.nodes import partition_stop
 from corotui.monitor.proxmox import pmxcfs
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
-from corotui.monitor.stability.model import MANY_FAILURES
+from corotui.monitor.stability.model import MANY_FAILURES, DisturbanceKind
 from corotui.monitor.stability.recurrence import is_overdue
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
@@ -244,8 +245,16 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         "declared dead.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
+        is_dormant=_has_left_since(context, node.name, at / 1000 - node.clock_offset),
         basis=basis,
     )
+
+
+def _has_left_since(context: DiagnosisContext, name: str, at: float) -> bool:
+    """True if a node's present absence began after a time. corosync records a pause when it has ended."""
+    stability = context.ring.stability
+    absences = stability.unplanned(DisturbanceKind.ABSENCE) if stability else []
+    return any(item.node == name and item.seconds is None and item.at > at for item in absences)
 
 
 def _lines_about_pauses(lines: Sequence[str]) -> list[str]:
@@ -281,6 +290,8 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
+        if _has_certain_fault(context, name):
+            continue  # it either explains the departures, or has followed them
         if len(recent) >= MANY_FAILURES and not is_overdue(recent, node.view.taken_at):
             basis = SEEN
             if not node.view.running:  # a second sample shows whether the node returns
@@ -303,6 +314,15 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 disturbs=disturbed_by_node(context, name),
                 basis=basis,
             )
+
+
+def _has_certain_fault(context: DiagnosisContext, name: str) -> bool:
+    """True if something other than its stopped daemon is known to keep a node out of the cluster."""
+    for finding in context.found:
+        is_of_daemon = part_of(finding.code) in (Part.COROSYNC, Part.PACEMAKER, Part.RESTARTS)
+        if finding.node == name and finding.severity is Severity.ERROR and finding.certain and not is_of_daemon:
+            return True
+    return False
 
 
 def _departures_in_journals(context: DiagnosisContext, name: str) -> list[float]:
