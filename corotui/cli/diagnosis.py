@@ -7,9 +7,11 @@ import shutil
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from corotui.cli import exit_codes
 from corotui.cli.doctor_options import NEXT
+from corotui.cli.new_lines import new_lines_json, new_lines_text
 from corotui.cli.output import Output, finding_lines, remedies_lines, remedy_details
 from corotui.cli.prose import Prose
 from corotui.cluster.finding import (
@@ -34,6 +36,9 @@ from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.health import Health, HealthState, describe_problems
 from corotui.monitor.pacemaker_checks.codes import DISABLED, PACEMAKER_UNKNOWN
 
+if TYPE_CHECKING:
+    from corotui.diagnosis.log_context.query import LogExcerpt
+
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."
 _FRAME_ROWS = 3  # an empty line, the reference to the manual and the shell's prompt
@@ -51,6 +56,7 @@ def print_diagnosis(
     shows_state: bool = True,
     health: Health | None = None,
     guidance: Guidance = NO_GUIDANCE,
+    new_lines: LogExcerpt | None = None,
 ) -> None:
     """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     ordered = tuple(guidance.in_order(findings))
@@ -68,7 +74,7 @@ def print_diagnosis(
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
     is_complete = not any(finding.code == PACEMAKER_UNKNOWN for finding in findings)
     is_healthy = shows_state and is_complete and not errors and (health is None or health.is_working)
-    lead = {"outage": guidance.outage, "next_step": guidance}
+    lead = {"outage": guidance.outage, "next_step": guidance, **new_lines_json(new_lines)}
     out.document(
         {"healthy": is_healthy, "health": health, **counts, **lead, "findings": findings, "limits": list(limits)}
     )
@@ -94,7 +100,8 @@ def print_diagnosis(
     if steps and (len(shown) > 1 or out.verbose):
         steps.insert(0, "")
     steps += gaps
-    rows = _free_rows(out, [*head, *steps])
+    logged = new_lines_text(new_lines, out, " ".join(finding.what for finding in shown))
+    rows = _free_rows(out, [*head, *logged, *steps])
     is_long = guidance.finding is not None and _rows_of(out, shown) + len(shown) + 1 > rows
     out.lines(head)
     if is_long:
@@ -105,6 +112,7 @@ def print_diagnosis(
     else:
         out.findings(urgent, certainty=True)
         out.findings(less_urgent, certainty=True, title="Less urgent:" if urgent else None)
+    out.lines(logged)
     out.lines(steps)
     has_problem = is_brief and worst_severity(findings) in (Severity.ERROR, Severity.WARNING)
     out.refer_to_manual([*urgent, *less_urgent], after=_DETAILS_HINT if has_problem else "")

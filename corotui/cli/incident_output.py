@@ -5,9 +5,11 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from corotui.cli import exit_codes
 from corotui.cli.incident_text import full_answer, short_answer
+from corotui.cli.new_lines import new_lines_json, new_lines_text
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.diagnosis.incidents.coverage_text import has_unread_lines
@@ -19,6 +21,9 @@ from corotui.diagnosis.incidents.selection_json import selection_document
 from corotui.diagnosis.incidents.selection_text import saved_lead_text
 from corotui.errors import UsageError
 from corotui.stack.logs.past_times import parse_period
+
+if TYPE_CHECKING:
+    from corotui.diagnosis.log_context.query import LogExcerpt
 
 _MAX_REPLAYED = 3
 
@@ -52,7 +57,9 @@ def examined_incidents(
     return with_recent(selection.incident, scheduled[-_MAX_REPLAYED:])
 
 
-def print_incidents(selection: Selection, args: argparse.Namespace, out: Output) -> int:
+def print_incidents(
+    selection: Selection, args: argparse.Namespace, out: Output, new_lines: LogExcerpt | None = None
+) -> int:
     """Explain the selected incident, list the others, and write the file of --output."""
     question = selection.question
     report = selection.report
@@ -68,14 +75,16 @@ def print_incidents(selection: Selection, args: argparse.Namespace, out: Output)
         if args.files:
             out.info("Read it before you share it: with --from, only passwords that are marked as such are removed.")
     if out.json:
-        out.document(selection_document(selection))
+        out.document({**selection_document(selection), **new_lines_json(new_lines)})
         return exit_codes.DONE
     scope += " in these logs" if report.since is None else f" since {format_datetime(report.since)}"
     gaps = out.gap_lines()
+    logged = new_lines_text(new_lines, out, " ".join(error.text for error in selected.errors) if selected else "")
     if selected is None or args.verbose or args.lines:
-        out.lines(*full_answer(selection, scope, args))
+        out.lines(*full_answer(selection, scope, args), logged)
     else:
-        out.lines(*short_answer(selection, scope, out, lists_all=args.planned, below=gaps))
+        explanation, others = short_answer(selection, scope, out, lists_all=args.planned, below=[*logged, *gaps])
+        out.lines([*explanation, *logged], others)
         if selection.unexplained is None:
             out.info("Use -v for the timeline and all details, and --incident N for another incident.")
         else:

@@ -23,6 +23,7 @@ from corotui.diagnosis.doctor.examine import Agents, Examination, examine
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.model import IncidentReport
+from corotui.diagnosis.log_context.unsolved import incident_extents
 from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import find_unfinished
@@ -136,7 +137,9 @@ class Examiner(Operations):
         names = pacemaker_names(case.context)
         forget_declarations(self.directory, [names[node.name] for node in nodes if node.reachable])
         diagnosis = replace(early, findings=assessment.findings, health=assessment.health, guidance=assessment.guidance)
-        diagnosis = replace(diagnosis, is_complete=True)
+        diagnosis = replace(
+            diagnosis, is_complete=True, ring=assessment.ring, incidents=incident_extents(case.incidents)
+        )
         self.show(diagnosis)
         return diagnosis
 

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from corotui.workflow.fixes import Fixes
     from corotui.workflow.incidents import Incidents
     from corotui.workflow.installation_record import Installations
+    from corotui.workflow.log_context import LogContext
     from corotui.workflow.members import Members
     from corotui.workflow.node_shells import NodeShells
     from corotui.workflow.nodes import Nodes
@@ -108,6 +109,13 @@ class Workflow(StateStore):
         from corotui.workflow.incidents import Incidents
 
         return Incidents(self, self.directory, self.shells)
+
+    @cached_property
+    def logs(self) -> LogContext:
+        """Reads the lines of all programs around a problem."""
+        from corotui.workflow.log_context import LogContext
+
+        return LogContext(self, self.shells)
 
     @cached_property
     def nodes(self) -> Nodes:

@@ -43,6 +43,9 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
 
             failed, interrupted, began = await run_fixes(workflow, args, out)
         findings = workflow.state.doctor or ()
+        new_lines = None
+        if at is None and not interrupted and workflow.state.diagnosis and workflow.state.diagnosis.problems:
+            new_lines = await workflow.logs.new_lines_of_diagnosis()
         if args.fence_devices and not interrupted:
             findings = (*findings, *await workflow.power.findings({finding.code for finding in findings}))
     if at is not None:
@@ -53,9 +56,9 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         return exit_codes.DONE
     from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis  # the logins must not wait for the checks
 
-    print_diagnosis(
-        findings, time.monotonic() - began, out, health=workflow.doctor.health, guidance=workflow.doctor.guidance
-    )
+    seconds = time.monotonic() - began
+    health = workflow.doctor.health
+    print_diagnosis(findings, seconds, out, health=health, guidance=workflow.doctor.guidance, new_lines=new_lines)
     if interrupted:
         return exit_codes.INTERRUPTED
     return diagnosis_exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)

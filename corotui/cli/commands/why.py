@@ -49,7 +49,9 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         else:
             query_state = partial(workflow.status.query, checks=True)
             report, present = await workflow.incidents.find_with_present(since, focus, query_state)
-    return print_incidents(select(report, question, present), args, out)
+        selection = select(report, question, present)
+        new_lines = await workflow.logs.new_lines_of_incident(selection.explained, report)
+    return print_incidents(selection, args, out, new_lines)
 
 
 async def _node_name(workflow: Workflow, written: str) -> str:

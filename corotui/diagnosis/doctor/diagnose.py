@@ -29,6 +29,7 @@ from corotui.diagnosis.doctor.guidance import Guidance, InputLimits
 from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
 from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
 from corotui.monitor.health import Health, cluster_health
+from corotui.monitor.model import Ring
 
 if TYPE_CHECKING:
     from corotui.diagnosis.doctor.saved.case import SavedCase
@@ -47,6 +48,8 @@ class Assessment:
     """The same findings, before the fixes that have failed were withdrawn."""
     limits: InputLimits | None = None
     """Only for saved input."""
+    ring: Ring | None = None
+    """The state that `health` is about."""
 
 
 def diagnose(case: Case | SavedCase) -> Assessment:
@@ -101,7 +104,7 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     else:
         clients = describe_tested_clients(ring)
     guidance = replace(guidance, clients=clients)
-    return Assessment(tuple(findings), guidance, health, with_failed_fixes)
+    return Assessment(tuple(findings), guidance, health, with_failed_fixes, ring=ring)
 
 
 def preliminary_findings(findings: Sequence[Finding], records: OwnRecords) -> tuple[Finding, ...]:

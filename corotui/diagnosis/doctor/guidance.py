@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 from math import inf
 from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
-from corotui.cluster.extent import moment
+from corotui.cluster.extent import Extent, moment
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
@@ -158,6 +158,10 @@ class Diagnosis:
     health: Health | None = None
     guidance: Guidance = NO_GUIDANCE
     gaps: tuple[QueryGap, ...] = ()
+    ring: Ring | None = field(default=None, compare=False, repr=False)
+    """The state that the evidence shows. None for a preliminary result."""
+    incidents: tuple[Extent, ...] = ()
+    """The times and subjects of the recent failures."""
 
     def is_about(self, ring: Ring) -> bool:
         """True if the cluster has the symptoms with which the diagnosis began, and nothing contradicts it."""

@@ -85,14 +85,11 @@ resource_log() {
 
 # file_between SINCE UNTIL FILE: print the last lines of a period from a log file in any format, by the local date and
 # time in them. If no line has a time, print the last lines if the file was not written after the period.
-#
-# The owner of the directory could replace the file with a link to any other, so it is read with that user's rights.
 file_between() {
-    local owner reader is_final
-    owner=$(stat -L -c %u:%g -- "${3%/*}/") reader= is_final=
-    [ "${owner%:*}" = 0 ] || reader="chroot --userspec=$owner /"
+    local is_final
+    is_final=
     [ "$(stat -c %Y -- "$3")" -gt "$2" ] || is_final=yes
-    accepting 1 limit 3 $reader tail -c 2000000 -- "$3" | tr -d '\000' | awk -v is_final="$is_final" \
+    read_as_owner "$3" | tr -d '\000' | awk -v is_final="$is_final" \
         -v from="$(date -d "@$1" +%T)" -v to="$(date -d "@$2" +%T)" \
         -v days="$(for at in "$1" "$2"; do date -d "@$at" '+%y[-/]?%m[-/]?%d|%b +0?%-d |%d.%b'; done | paste -sd '|')" '
         match($0, /(^|[^0-9:])[0-9][0-9]:[0-9][0-9]:[0-9][0-9]/) {
@@ -101,4 +98,13 @@ file_between() {
             is_inside = $0 ~ days && (from <= to ? from <= time && time <= to : from <= time || time <= to)
         }
         is_inside || !has_times && is_final { print }' | tail -n 40
+}
+
+# read_as_owner FILE: print the last 2 MB of a log file. The owner of its directory could replace the file with a link to
+# any other, so it is read with that user's rights.
+read_as_owner() {
+    local owner reader
+    owner=$(stat -L -c %u:%g -- "${1%/*}/") reader=
+    [ "${owner%:*}" = 0 ] || reader="chroot --userspec=$owner /"
+    accepting 1 limit 3 $reader tail -c 2000000 -- "$1"
 }

@@ -1,0 +1,45 @@
+"""Prints the new log lines below the answer of `doctor` or `why`."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from typing import TYPE_CHECKING
+
+from corotui.cli.output import Output
+from corotui.cli.prose import Prose
+
+if TYPE_CHECKING:  # most answers have no new lines
+    from corotui.diagnosis.log_context.query import LogExcerpt
+
+_SHORT = 4  # lines without -v
+
+
+def new_lines_json(excerpt: LogExcerpt | None) -> dict[str, object]:
+    """Return the key of a JSON document, or nothing if the logs were not compared."""
+    return {} if excerpt is None else {"new_lines": excerpt}
+
+
+def new_lines_text(excerpt: LogExcerpt | None, out: Output, quoted: str) -> list[str]:
+    """Return the lines to print. `quoted` is the text of the answer, whose errors are not repeated."""
+    if excerpt is None:
+        return []
+    from corotui.diagnosis.log_context import text
+
+    shown = excerpt if out.verbose else text.first_few(excerpt, _SHORT, quoted)
+    omissions: list[str] = list(map(Prose, text.describe_omissions(excerpt.omissions)))
+    if not shown.lines:
+        return omissions if out.verbose else []
+    heading = "New in the logs, which may be unrelated:"
+    if len(shown.lines) < len(excerpt.lines):
+        heading = f"New in the logs, which may be unrelated ({len(shown.lines)} of {len(excerpt.lines)}; use -v):"
+    lines = [f"  {text.describe_line(item)}" for item in shown.lines]
+    if out.verbose:
+        return [heading, *lines, Prose(text.describe_meaning(excerpt)), *omissions]
+    if sys.stdout.isatty():
+        lines = [_cut(line, 2 * shutil.get_terminal_size().columns) for line in lines]
+    return [heading, *lines, *omissions[:1]]
+
+
+def _cut(line: str, width: int) -> str:
+    return line if len(line) <= width else f"{line[: width - 1]}…"

@@ -1,0 +1,123 @@
+"""Finds the kinds of line that came with a problem. It needs no knowledge of the fault or the program. Pure.
+
+A kind of line is usual, and left out, in three cases:
+
+1. Any node has logged it in the hour before.
+2. It reports no error, follows the moment, and any node has logged it in the last week. That is what a service prints
+   at each start. Before the moment, a rare line is a suspect, because a nightly job can cause a failure.
+3. It reports no error, and a healthy node has logged it too. If only a healthy node has, it stays if it precedes the
+   moment, because that node may have stopped something that the failing one needs.
+
+The cluster's daemons are left out too, except for their errors that give a reason. corotui explains the rest.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from math import inf
+from typing import Final
+
+from corotui.classes import dataclass
+from corotui.cluster.extent import Extent
+from corotui.cluster.short_names import short_name
+from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.kinds import Kind, Templates, kind_of
+from corotui.monitor.model import LoggedLine
+from corotui.stack.logs.error_rating import Author, is_symptom, rate
+from corotui.stack.logs.last_errors import gravity
+from corotui.stack.logs.quotes import Gravity
+from corotui.stack.messages.scope import is_stack_program
+
+USUAL_PERIOD: Final = 3600.0
+"""The seconds before the period in which any line counts as usual."""
+
+
+@dataclass(frozen=True, slots=True)
+class NewLine:
+    """The first line of its kind in a period."""
+
+    line: LoggedLine
+    count: int = 1
+    other_nodes: tuple[str, ...] = ()
+    """The nodes that have logged this kind later."""
+    gravity: Gravity = Gravity.NONE
+
+    @property
+    def is_error(self) -> bool:
+        return self.gravity >= Gravity.WARNING
+
+    def to_json(self) -> dict[str, object]:
+        line = self.line
+        nodes = [line.node, *self.other_nodes]
+        return {"at": line.at, "nodes": nodes, "source": line.program, "text": line.text, "count": self.count}
+
+
+@dataclass(frozen=True, slots=True)
+class LogSample:
+    """What the nodes have logged in a period and before it."""
+
+    period: Extent
+    during: Sequence[NewLine] = ()
+    """One for each kind and node."""
+    before: Sequence[LoggedLine] = ()
+    """The last line of each kind and node. Their texts may be masked."""
+
+
+def find_new_lines(focus: LogFocus, sample: LogSample) -> list[NewLine]:
+    """Return each new kind of line once, oldest first."""
+    names = {short_name(line.node) for line in (*sample.before, *(item.line for item in sample.during))}
+    last_seen: dict[Kind, float] = {}
+    for line in sample.before:
+        kind = kind_of(line.program, line.text, names)
+        last_seen[kind] = max(line.at, last_seen.get(kind, -inf))
+    recent = {kind for kind, at in last_seen.items() if at >= sample.period.since - USUAL_PERIOD}
+    varying = Templates(recent)
+    usual = set(map(varying.general_form, recent))
+    by_kind: dict[Kind, list[NewLine]] = defaultdict(list)
+    for item in sorted(sample.during, key=lambda item: item.line.at):
+        kind = kind_of(item.line.program, item.line.text, names)
+        if varying.general_form(kind) not in usual and (rated := _rated(item)):
+            by_kind[kind].append(rated)
+    new = {kind: items for kind, items in by_kind.items() if _is_new(focus, items, is_known=kind in last_seen)}
+    alike = Templates(new)
+    by_form: dict[Kind, list[NewLine]] = defaultdict(list)
+    for kind, items in new.items():
+        by_form[alike.general_form(kind)] += items
+    return sorted(map(_merged, by_form.values()), key=lambda item: item.line.at)
+
+
+def _rated(item: NewLine) -> NewLine | None:
+    """Return the line with its gravity, or None for a line of the cluster's daemons that gives no reason."""
+    line = item.line
+    if not is_stack_program(line.program):
+        return replace(item, gravity=gravity(line.text))
+    rated = rate(line.program, line.text)
+    if rated is None:
+        return None
+    if rated.author is Author.STACK:
+        is_effect = rated.is_failure or (rated.entry is not None and is_symptom(rated.entry))
+        if is_effect or rated.gravity < Gravity.ERROR:
+            return None
+    return replace(item, gravity=rated.gravity)
+
+
+def _is_new(focus: LogFocus, items: Sequence[NewLine], *, is_known: bool) -> bool:
+    """Apply the second and the third rule to the lines of one kind."""
+    first = items[0]
+    if first.is_error:
+        return True
+    is_early = focus.at is not None and first.line.at < focus.at
+    if is_known and not is_early:
+        return False
+    nodes = {item.line.node for item in items}
+    if not focus.nodes or nodes.issubset(focus.nodes):
+        return True
+    return is_early and nodes.isdisjoint(focus.nodes)
+
+
+def _merged(items: Sequence[NewLine]) -> NewLine:
+    first = min(items, key=lambda item: item.line.at)
+    others = sorted({item.line.node for item in items} - {first.line.node})
+    return replace(first, count=sum(item.count for item in items), other_nodes=tuple(others))

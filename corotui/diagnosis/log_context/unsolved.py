@@ -1,0 +1,78 @@
+"""Decides for which diagnosis or incident the new lines are worth a query. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from corotui.cluster.extent import Extent, lasting
+from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange
+from corotui.cluster.phrasing import format_list
+from corotui.diagnosis.doctor.guidance import Diagnosis
+from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS
+from corotui.diagnosis.incidents.model import Confidence, Incident, TriggerKind
+from corotui.diagnosis.incidents.selection import affected_resources
+from corotui.diagnosis.incidents.severity import severity_of
+from corotui.diagnosis.incidents.text import headline
+from corotui.diagnosis.log_context.focus import FocusFinder, LogFocus, troubles_of
+from corotui.stack.pacemaker.resource_config import ResourceConfig
+
+_MAX_INCIDENTS = 50
+_WITHOUT_REASON = (*RESOURCE_TRIGGERS, TriggerKind.DAEMON_DIED)
+"""These triggers say what has failed, but not why."""
+
+
+def unsolved_focus(diagnosis: Diagnosis) -> LogFocus | None:
+    """Return the focus of the first problem, unless it has a certain cause and a specific step."""
+    if diagnosis.ring is None or not diagnosis.problems or diagnosis.guidance.awaited:
+        return None
+    problem = diagnosis.problems[0]
+    if problem.code == NODE_UNREACHABLE or _is_solved(problem):
+        return None
+    return FocusFinder(diagnosis.ring, diagnosis.incidents).of_finding(problem)
+
+
+def _is_solved(problem: Finding) -> bool:
+    if not problem.certain or not problem.remedies:
+        return False
+    step = problem.remedies[0]
+    if step.is_general or step.pacemaker_change is PacemakerChange.CLEAN_UP:  # a cleanup only tries again
+        return False
+    return step.is_automatic or bool(step.manual_commands)
+
+
+def is_unexplained(incident: Incident) -> bool:
+    """True for a failure whose cause is not certain, or is only that a program has failed."""
+    if not severity_of(incident).is_failure:
+        return False
+    if incident.diagnosis is not None and incident.diagnosis.is_certain and incident.diagnosis.is_trigger:
+        return False
+    if incident.trigger.kind in _WITHOUT_REASON:
+        return not any(change.is_cause for change in incident.changes)
+    return incident.trigger.confidence is not Confidence.CERTAIN
+
+
+def incident_focus(
+    incident: Incident, incidents: Sequence[Incident], resources: Mapping[str, ResourceConfig]
+) -> LogFocus:
+    """Return the focus of one of the incidents. `resources` has today's configuration."""
+    trigger = incident.trigger
+    nodes = tuple(filter(None, dict.fromkeys((trigger.node, *incident.nodes))))
+    title = format_list(nodes, most=3) or "the cluster"
+    subjects = nodes
+    configs: tuple[ResourceConfig, ...] = ()
+    if trigger.kind in RESOURCE_TRIGGERS:
+        title = trigger.subject
+        subjects = (title,)
+        configs = (resources[title],) if title in resources else ()
+    earlier = troubles_of(subjects, incident_extents(incidents))
+    return LogFocus(title, nodes, incident.start, headline(incident), configs, earlier)
+
+
+def incident_extents(incidents: Sequence[Incident]) -> tuple[Extent, ...]:
+    """Return the times, the nodes and the resources of the latest failures."""
+    extents = []
+    for incident in incidents:
+        if severity_of(incident).is_failure:
+            subjects = {*incident.nodes, *affected_resources(incident)}
+            extents.append(lasting(incident.start, incident.end, subjects))
+    return tuple(extents[-_MAX_INCIDENTS:])

@@ -1,0 +1,134 @@
+"""Which kinds of line are new, and which of them a short answer shows."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.extent import lasting
+from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.kinds import kind_of
+from corotui.diagnosis.log_context.novelty import LogSample, NewLine, find_new_lines
+from corotui.diagnosis.log_context.selection import most_telling, without_bursts
+from corotui.monitor.model import LoggedLine
+from corotui.stack.pacemaker.resource_config import ResourceConfig
+
+AT = 1_800_000_000.0
+FOCUS = LogFocus("orders", ("ash",), AT)
+ERROR = "cannot open /etc/orders.pem: Permission denied"
+WAITING = "waiting for the license server"
+WORDS = ["red", "green", "blue", "black", "white", "grey", "pink", "brown"]
+
+
+def line(seconds, text, node="ash", program="orders"):
+    return LoggedLine(AT + seconds, node, text, program)
+
+
+def new_lines(*lines, focus=FOCUS):
+    period = focus.period(AT + 60)
+    during = [NewLine(item) for item in lines if item.at >= period.since]
+    return find_new_lines(focus, LogSample(period, during, [item for item in lines if item.at < period.since]))
+
+
+def texts(items):
+    return [item.line.text for item in items]
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("request 17 from 10.0.0.7:5512 took 3.5 ms", "request 9 from fe80::1:80 took 12 ms"),
+        ("Mon Jan  4 03:12:01 2027 wrote /tmp/tmp.a8Xk2", "Tue Feb 16 13:00:59 2027 wrote /tmp/tmp.91bQz"),
+        ("ash has joined", "birch has joined"),
+        ("took 12 ms", "took # ms"),  # as the node has masked it
+    ],
+)
+def test_repetitions_have_one_kind(first, second):
+    assert kind_of("app", first, ("ash", "birch")) == kind_of("app", second, ("ash", "birch"))
+
+
+def test_other_words_or_another_program_are_another_kind():
+    assert len({kind_of("app", "job done"), kind_of("app", "job failed"), kind_of("other", "job done")}) == 3
+
+
+def test_each_kind_is_shown_once_with_its_first_line_its_nodes_and_its_count():
+    (item,) = new_lines(line(9, f"{ERROR} (2)", "birch"), line(1, f"{ERROR} (1)"), line(5, f"{ERROR} (3)"))
+    assert (item.line, item.other_nodes, item.count) == (line(1, f"{ERROR} (1)"), ("birch",), 3)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "during", "is_new"),
+    [
+        (line(-1800, ERROR), line(1, ERROR), False),
+        (line(-1800, ERROR, "birch"), line(1, ERROR), False),
+        (line(-86400, ERROR), line(1, ERROR), True),
+        (line(-86400, WAITING), line(1, WAITING), False),
+        (line(-86400, WAITING), line(-5, WAITING), True),
+    ],
+    ids=["usual error", "usual elsewhere", "error of yesterday", "line of each start", "nightly job"],
+)
+def test_earlier_line_makes_a_kind_usual(earlier, during, is_new):
+    assert bool(new_lines(earlier, during)) is is_new
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_new"),
+    [
+        ((line(1, WAITING),), True),
+        ((line(-5, WAITING), line(-5, WAITING, "birch")), False),
+        ((line(5, WAITING, "birch"),), False),
+        ((line(-5, WAITING, "birch"),), True),
+        ((line(5, ERROR, "birch"),), True),
+    ],
+    ids=["failing node", "both nodes", "failover", "before the failure", "error"],
+)
+def test_line_of_a_healthy_node_is_compared(lines, is_new):
+    assert bool(new_lines(*lines)) is is_new
+
+
+def test_word_that_always_varies_does_not_make_a_line_new():
+    earlier = [line(-900, f"served the page /{word} to a client") for word in WORDS]
+    assert texts(new_lines(*earlier, line(1, "served the page /other to a client"), line(2, WAITING))) == [WAITING]
+
+
+def test_new_job_is_not_hidden_among_the_usual_ones():
+    earlier = [line(-900, f"{word}.service: Deactivated successfully. Done", program="systemd") for word in WORDS]
+    job = line(-2, "rotate.service: Deactivated successfully. Done", program="systemd")
+    assert [item.line for item in new_lines(*earlier, job)] == [job]
+
+
+def test_flood_of_different_new_lines_is_one_kind():
+    (item,) = new_lines(*(line(1, f"login of the user {word} was refused") for word in WORDS))
+    assert item.count == len(WORDS)
+
+
+def test_reactions_of_the_cluster_are_left_out_but_not_the_output_of_an_agent():
+    reaction = "warning: Unexpected result (error) was recorded for start of orders on ash"
+    output = f"notice: orders_start_0[7] error output [ {ERROR} ]"
+    found = new_lines(line(1, reaction, program="pacemaker-schedulerd"), line(1, output, program="pacemaker-execd"))
+    assert texts(found) == [output]
+
+
+def test_burst_keeps_its_ends_and_its_errors():
+    steps = [line(number / 10, "step " + "x" * (number + 1)) for number in range(20)]
+    kept = without_bursts(new_lines(*steps, line(1.05, ERROR), line(30, WAITING)))
+    assert texts(kept) == [steps[0].text, ERROR, steps[-2].text, steps[-1].text, WAITING]
+
+
+def test_short_answer_has_an_error_and_the_line_before_the_moment():
+    lines = new_lines(line(-100, "backup began"), line(-1, "replaced the certificate"), line(30, ERROR))
+    assert texts(most_telling(FOCUS, lines, 2)) == ["replaced the certificate", ERROR]
+
+
+def test_error_of_a_failure_that_has_ended_comes_last():
+    focus = replace(FOCUS, earlier_troubles=(lasting(AT - 100, AT - 80),))
+    assert texts(most_telling(focus, new_lines(line(-90, ERROR), line(3, WAITING)), 1)) == [WAITING]
+
+
+def test_end_of_the_failed_unit_comes_after_the_line_of_another_program() -> None:
+    focus = replace(FOCUS, resources=(ResourceConfig(agent="systemd:orders"),))
+    lines = new_lines(
+        line(-3, "replaced the key"), line(-1, "orders.service: Deactivated successfully.", program="systemd")
+    )
+    assert texts(most_telling(focus, lines, 1)) == ["replaced the key"]
