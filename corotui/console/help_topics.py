@@ -105,6 +105,15 @@ TOPICS = (
         node_commands=("crm_simulate -sL", "crm_resource -a -r RESOURCE", "crm_mon -1o", "stonith_admin --list NODE"),
     ),
     HelpTopic(
+        "Logs",
+        about="Shows the journals and log files of all nodes, merged by time. The new lines are those that no node has "
+        'logged in the hour before. Each kind is shown once, and "5×" is its count. / filters the lines.',
+        why="The line that explains a failure is often no error, and comes from another program. A new line is "
+        "evidence, and need not be related.",
+        commands=("corotui doctor -v", "corotui why -v", "corotui watch --logs"),
+        node_commands=("journalctl --since -15min",),
+    ),
+    HelpTopic(
         "Ring",
         about="Shows a timeline of the nodes, links and services, and how long the ring waited for the token. Below "
         "it is each node's own view of the membership. Press < or type :at 03:12 to select a moment.",

@@ -81,6 +81,7 @@ _KEY_NAMES = {
     "enter": "↵",
     "escape": "Esc",
     "question_mark": "?",
+    "exclamation_mark": "!",
     "colon": ":",
     "full_stop": ".",
     "slash": "/",

@@ -215,14 +215,19 @@ class MainScreen(ConsolePart, Screen[None]):
         step = self.console.state.step
         return self._extra_pane or (OVERVIEW if step is Step.RING else step.value)
 
+    @property
+    def _tab_pane(self) -> str:
+        """The pane whose tab is marked. The logs belong to the screen from which they were opened."""
+        return (self.console.before_logs or OVERVIEW) if self._extra_pane == "logs" else self._wanted
+
     def _find_pane(self, name: str) -> StepPane:
         if name not in self._panes:
             module = import_module(f"corotui.console.panes.{name}")  # imported on demand for a fast first frame
             self._panes[name] = getattr(module, f"{name.capitalize()}Pane")(self.console)
         return self._panes[name]
 
-    async def show_current_pane(self) -> None:
-        """Show the pane of the current step, or the pane that replaces it."""
+    async def show_current_pane(self, *, resumes: bool = False) -> None:
+        """Show the pane of the current step, or the pane that replaces it. One that `resumes` is as it was left."""
         pane = self._find_pane(self._wanted)
         previous = self.pane
         if pane is not previous:
@@ -235,13 +240,19 @@ class MainScreen(ConsolePart, Screen[None]):
                     await self.mount(pane, before=self.message_bar)
                 if not self._command_input.has_focus_within:  # do not interrupt typing in the command line
                     pane.row_list.focus()
-                pane.activate()
+                if not resumes:
+                    pane.activate()
         self.render_all()
 
-    def show_extra_pane(self, name: ExtraPane | None) -> None:
+    @property
+    def extra_pane(self) -> ExtraPane | None:
+        """The pane that is shown in place of the current step."""
+        return self._extra_pane
+
+    def show_extra_pane(self, name: ExtraPane | None, *, resumes: bool = False) -> None:
         """Show a pane that is not a step, or with None the pane of the current step."""
         self._extra_pane = name
-        self.app.call_later(self.show_current_pane)
+        self.app.call_later(self.show_current_pane, resumes=resumes)
 
     def show_screen(self, name: str) -> None:
         """Show an entry of `screen_order`."""
@@ -256,7 +267,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self.console.show_message("This is the first step.")
             return
         order = screen_order(self.console.state)
-        self.show_screen(order[(order.index(screen_of(self._wanted)) + offset) % len(order)])
+        self.show_screen(order[(order.index(screen_of(self._tab_pane)) + offset) % len(order)])
 
     def in_pane(self, name: str, act: Callable[[StepPane], object]) -> None:
         """Show an entry of `screen_order`, then call `act` with its pane."""
@@ -339,7 +350,9 @@ class MainScreen(ConsolePart, Screen[None]):
         style_context.screens = screens_by_command(self._wanted, chosen, self._chosen_pane_keys.get("r", "r"))
         context = style_context.render_context(self.app.size.width)
         has_fencing = Step.FENCING in state.setup_steps
-        tabs = render_tabs(self._wanted, chosen, context.width - 1, ascii=style_context.ascii, has_fencing=has_fencing)
+        tabs = render_tabs(
+            self._tab_pane, chosen, context.width - 1, ascii=style_context.ascii, has_fencing=has_fencing
+        )
         self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
@@ -347,7 +360,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self.message_bar.message = self._notice.current_text(state.ring, context.now)
         self.pane.update_content()
         self._header.show(self._render_header(context))
-        has_own_log = self.pane.row_list.follows
+        has_own_log = self.pane.row_list.follows and self._extra_pane != "logs"
         self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes), with_output=not has_own_log)
         self.update_key_hints()
         if self._menu is not None and self._menu.is_mounted:

@@ -10,7 +10,7 @@ from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
-ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover"]
+ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs"]
 """The panes that are shown in place of the workflow's current step."""
 OVERVIEW = "overview"
 """The pane of the workflow's last step, in which the cluster is running."""

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from textual.screen import Screen
 
@@ -31,6 +31,9 @@ from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.replica import ReplicaSource
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
+
+if TYPE_CHECKING:
+    from corotui.diagnosis.log_context.focus import LogFocus
 
 READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
 UNSAVED_REASON = "A change needs a cluster directory. corotui will offer to save the cluster."
@@ -66,7 +69,11 @@ class SessionView(Protocol):
     def show_message(self, text: str) -> None:
         """Show a message until the next key press. An empty text clears the message."""
 
-    def show_extra_pane(self, name: ExtraPane | None) -> None:
+    @property
+    def extra_pane(self) -> ExtraPane | None:
+        """The pane that is shown in place of the current step."""
+
+    def show_extra_pane(self, name: ExtraPane | None, *, resumes: bool = False) -> None:
         """Show a pane that is not a step, or with None the pane of the current step."""
 
     async def show_current_pane(self) -> None:
@@ -121,8 +128,12 @@ class Session:
         """Commands, output and messages of this session."""
         self.incident_at: float | None = None
         """The time whose incident the Incidents screen should show next."""
+        self.log_focus: LogFocus | None = None
+        """What the Logs screen shows."""
+        self.before_logs: ExtraPane | None = None
+        """The pane from which the Logs screen was opened."""
         self.logged: Sequence[LoggedLine] = ()
-        """The corosync log lines of all nodes. Empty until the Ring screen starts following the logs."""
+        """The corosync log lines of all nodes. Empty until a screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(
             partial(self.show_message, kind="bad"),
@@ -355,6 +366,10 @@ class Session:
         self.held_key = None
         self._app.open_dialog(dialog, answered)
 
+    async def run_in_foreground(self, command: Sequence[str]) -> int:
+        """Give the terminal to a program, and return its exit code. Monitoring continues. Raises OSError."""
+        return await self._app.run_in_foreground(command)
+
     def set_readonly(self, readonly: bool) -> None:
         """Turn read-only mode on or off."""
         self.readonly = readonly
@@ -531,6 +546,15 @@ class Session:
         """Show the incident at a Unix time."""
         self.incident_at = at
         self._view.show_extra_pane("incidents")
+
+    def show_logs(self, focus: LogFocus | None) -> None:
+        """Show the Logs screen, from which `close_logs` returns to the present one."""
+        self.log_focus = focus
+        self.before_logs = self._view.extra_pane
+        self._view.show_extra_pane("logs")
+
+    def close_logs(self) -> None:
+        self._view.show_extra_pane(self.before_logs, resumes=True)
 
     def show_details(self, subject: object) -> None:
         """Show the details of a node name or a `GridItem`."""

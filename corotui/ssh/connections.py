@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
@@ -109,6 +110,15 @@ class Connections:
             return shell
         lost = NodeUnreachableError("the SSH connection was lost", node=name, stage="run")
         return self._attempts.last_failure(node) or lost
+
+    async def shell_command(self, name: str, typed: str, log: Path) -> list[str]:
+        """Return the command that opens a shell on a node in this terminal; see interactive.py."""
+        from corotui.ssh.interactive import shell_words, ssh_words  # only the console needs it
+
+        node = self._nodes[name]
+        if await self._is_local(node):
+            return shell_words(node, typed, is_root=os.geteuid() == 0)
+        return await ssh_words(node, typed, *self._files, log)
 
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
         """Replace the list of nodes. Connections to unchanged nodes stay open, and all other connections are closed.

@@ -196,10 +196,7 @@ async def resolve_target(host: str, ssh: Ssh, config: str | None, *, level: int 
     if level > MAX_HOPS:
         what = f"the route to {one_line(host)} has more than {MAX_HOPS} jump hosts; check for a loop"
         raise FileError(_USER_CONFIG, what, key="ProxyJump")
-    options = [] if config is None else ["-F", config]
-    options += [] if ssh.user is None else ["-l", ssh.user]
-    options += [] if ssh.port is None else ["-p", str(ssh.port)]
-    code, out, err = await _run_client("ssh", "-T", "-G", *options, "--", host)
+    code, out, err = await _run_client("ssh", "-T", "-G", *target_options(ssh, config), "--", host)
     if code != 0:
         raise _config_error(err)
     pairs = [(line.partition(" ")[0].lower(), line.partition(" ")[2]) for line in lines_of(out)]
@@ -215,6 +212,14 @@ async def resolve_target(host: str, ssh: Ssh, config: str | None, *, level: int 
         # The first hop is reached as its own configuration specifies. Later hops are reached through the earlier ones.
         jumps = (*jumps, hop) if jumps else (*hop.jumps, hop)
     return replace(target, jumps=jumps)
+
+
+def target_options(ssh: Ssh, config: str | None) -> list[str]:
+    """Return the options of ssh that select the configuration file, the user and the port."""
+    options = [] if config is None else ["-F", config]
+    options += [] if ssh.user is None else ["-l", ssh.user]
+    options += [] if ssh.port is None else ["-p", str(ssh.port)]
+    return options
 
 
 def _config_error(output: str) -> FileError:
@@ -282,7 +287,7 @@ async def known_keys(target: SshTarget, own: Path) -> HostKeys:
     A host is looked up only by its name and not by the address that the name resolves to, because the address may be
     reassigned to another machine.
     """
-    files = [path for path in dict.fromkeys((*_accepted_files(own), *target.known_hosts)) if path.is_file()]
+    files = [path for path in dict.fromkeys((*accepted_files(own), *target.known_hosts)) if path.is_file()]
     lookups = [(path, target.known_name, True) for path in files]
     if target.port != SSH_PORT and (alias := target.setting("hostkeyalias")):
         lookups.append((own, f"[{alias}]:{target.port}", True))  # the format of older corotui versions
@@ -311,7 +316,7 @@ def _is_proxmox_node() -> bool:
     return _PROXMOX_DATABASE.exists()
 
 
-def _accepted_files(own: Path) -> list[Path]:
+def accepted_files(own: Path) -> list[Path]:
     """Return corotui's known_hosts files. Raises RefusedError if another user could have written one of them."""
     # The user's state folder may be missing or unreadable, which must not prevent work in a cluster directory.
     shared = user_known_hosts()

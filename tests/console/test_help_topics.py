@@ -13,7 +13,7 @@ from corotui.console.navigation import SETUP_STEPS
 
 def test_every_screen_has_a_help_topic() -> None:
     steps = [step.title() for step in SETUP_STEPS]
-    screens = ["Overview", "Details", "Ring", "Doctor", "Review", "Failover test", "Incidents"]
+    screens = ["Overview", "Details", "Logs", "Ring", "Doctor", "Review", "Failover test", "Incidents"]
     assert [topic.title for topic in TOPICS] == ["Clusters", *steps, *screens]
 
 

@@ -162,11 +162,11 @@ async def test_merged_log_is_sorted_explained_and_filtered() -> None:
         order = [line for line in ui.lines if "corosync" in line and "node" in line]
         assert all(line.index("corosync") > line.index("node") + len("node1 A") for line in order), "the source is last"
         assert [next(word for word in ("Members", "failed", "is down") if word in line) for line in order] == [
-            "Members",
-            "failed",
             "is down",
+            "failed",
+            "Members",
         ]
-        await ui.press("down", "enter")
+        await ui.press("up", "enter")
         assert "token" in ui.words
         await ui.press("q", "slash", *"link:", "enter")
         assert "is down" in ui.words

@@ -24,10 +24,14 @@ from corotui.changes.reboot.model import RebootPlan, RebootRequest
 from corotui.changes.reboot.plan_text import plan_sentences
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.events import Connection, Event
+from corotui.cluster.extent import Extent
 from corotui.cluster.finding import Finding
 from corotui.cluster.model import Install, Node
 from corotui.console.panes.rollout import nodes_by_conf
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
+from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.novelty import NewLine
+from corotui.diagnosis.log_context.query import LogExcerpt
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
@@ -60,6 +64,19 @@ from tests.support.states import NOW
 DONE = Outcome(RolloutStatus.DONE, "Done.")
 
 
+class FakeLogs:
+    """Returns the same lines for every focus."""
+
+    new: Sequence[NewLine] = ()
+    all: Sequence[LoggedLine] = ()
+
+    async def new_lines(self, focus: LogFocus) -> LogExcerpt:
+        return LogExcerpt(focus, focus.period(NOW), tuple(self.new), len(self.all))
+
+    async def all_lines(self, focus: LogFocus, period: Extent) -> LogExcerpt:
+        return LogExcerpt(focus, period, tuple(map(NewLine, self.all)), len(self.all))
+
+
 class FakeWorkflow(Workflow):
     """`calls` records each call in order. If `refuse` is set, the next call raises it."""
 
@@ -75,6 +92,7 @@ class FakeWorkflow(Workflow):
         self.gate: asyncio.Event | None = None
         self.has_unsaved_edit = False
         self.log: tuple[LoggedLine, ...] = ()
+        self.logs = FakeLogs()
         self.service_plan = Plan("db", CONF, "", ())
         self.inspection = Inspection(NOW)
         self.matrix = fencing_states.matrix()

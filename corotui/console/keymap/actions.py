@@ -166,6 +166,7 @@ _ALL = (
     _action("edit-devices", "e", "fencing"),
     _action("remove-devices", "x", "fencing"),
     _local("show-logs", "o", "ring"),
+    BindableAction("shell", "exclamation_mark", ("ring",), is_named_only=True),
     _local("time-span", "c", "ring"),
     _local("earlier", "less_than_sign", "ring"),
     _local("later", "greater_than_sign", "ring"),

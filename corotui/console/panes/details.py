@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.render.details import NodeBackground, render_node_details, render_service
 from corotui.console.render.grid import GridItem
@@ -140,6 +141,7 @@ class DetailsPane(ClusterPane):
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         return (
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+            *looking_keys(self.console, focus_of_row(self.console, self.console.subject)),
             *action_keys(self.console, self.console.subject),
             KeyBinding("r", "refresh", self._query_again, "read the scores and operations again"),
         )

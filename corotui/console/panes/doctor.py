@@ -18,6 +18,7 @@ from corotui.cluster.finding_codes import manual_hint
 from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.subject import Role
 from corotui.console.keys import KeyBinding
+from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import (
     find_selected,
@@ -94,7 +95,7 @@ def _render_step(guidance: Guidance, context: RenderContext) -> list[Row]:
     elif guidance.finding is not None and guidance.finding.chosen_remedies:  # a retry, after the manual step
         step = f"{guidance.title}, then press Enter to try again."
     elif guidance.remedy is not None and guidance.remedy.manual_commands:
-        step += " To copy the command, press y."
+        step += " Press ! for a shell with the command, or y to copy it."
     if guidance.remedy is None:
         return context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
     rows = context.text(step, style="strong", first=StyledLine(("  Next step: ", "accent")), indent=2)
@@ -178,9 +179,12 @@ class DoctorPane(QueryPane):
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal(changes=False)
+        finding = find_selected(state.doctor or (), self.selected)
+        step = finding.remedies[0] if finding and finding.remedies else None
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine_again, disabled_reason=reason),
+            *looking_keys(self.console, focus_of_row(self.console, self.selected, state.doctor or ()), step),
             KeyBinding(
                 "v",
                 "less" if self.shows_commands else "evidence",

@@ -14,6 +14,7 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
+from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.navigation import ExtraPane
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.incidents import (
@@ -32,6 +33,8 @@ from corotui.diagnosis.incidents.presentation import silence_notes
 from corotui.diagnosis.incidents.report_file import write_report
 from corotui.diagnosis.incidents.selection import Selection, nearest, select, with_recent
 from corotui.diagnosis.incidents.selection_text import console_lead_text
+from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.unsolved import incident_focus
 from corotui.errors import UsageError
 from corotui.stack.logs.model import LogEvent
 from corotui.workflow.state import WorkflowState
@@ -170,9 +173,11 @@ class IncidentsPane(QueryPane):
         no_later = "" if self._index < len(self._incidents) - 1 else "There is no later incident."
         no_incident = "" if self.incident else "There is no incident to report."
         other = _PERIODS[self._days == _PERIODS[0]]
+        logs, shell = looking_keys(self.console, self._log_focus(state))
         return (
             KeyBinding("less_than_sign", "earlier", partial(self._move, -1), "show the previous incident", no_earlier),
             KeyBinding("greater_than_sign", "later", partial(self._move, 1), "show the next incident", no_later),
+            logs,
             KeyBinding("E", "export", self._prompt_for_file, "write the incident as HTML or Markdown", no_incident),
             self._refresh_key(),
             KeyBinding(
@@ -183,7 +188,16 @@ class IncidentsPane(QueryPane):
                 self.console.refusal(changes=False),
             ),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, self._opened_from)),
+            shell,
         )
+
+    def _log_focus(self, state: WorkflowState) -> LogFocus | None:
+        selected = self.selected
+        incident = selected if isinstance(selected, Incident) else self.incident
+        if incident is None:
+            return focus_of_row(self.console, None)
+        resources = state.ring.cib.resources if state.ring and state.ring.cib else {}
+        return incident_focus(incident, self._incidents, resources)
 
     def _refresh_key(self) -> KeyBinding:
         reason = self.console.refusal(changes=False)

@@ -10,11 +10,13 @@ from typing import TYPE_CHECKING
 from textual.app import ComposeResult
 from textual.containers import Horizontal
 
-from corotui.cluster.finding import Finding
+from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding, KeyScope, do_nothing
+from corotui.console.looking import focus_of_row, looking_keys
+from corotui.console.new_line_hint import NewLineHint
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
@@ -50,6 +52,7 @@ from corotui.workflow.state import RebootStatus, WorkflowState
 
 if TYPE_CHECKING:
     from corotui.console.timeline_view import TimelineView
+    from corotui.diagnosis.log_context.focus import LogFocus
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
 _MIN_EVENTS_HEIGHT = 4  # lines, including the rule
@@ -75,6 +78,7 @@ class OverviewPane(ClusterPane):
         self._grid: tuple[object, list[Row]] = (None, [])
         """The rows of the grid, with everything that they were rendered from."""
         self._timeline: TimelineView | None = None
+        self._hint = NewLineHint(console)
         self._down: set[str] = set()
         self._has_new_outage = False
         self._has_causes = False
@@ -156,7 +160,8 @@ class OverviewPane(ClusterPane):
         if self.state.current_diagnosis is None:
             return render_earlier_diagnosis(diagnosis, ring, context, most, is_busy=is_busy)
         offers_fix = self._step is not None and not self.console.readonly
-        return render_diagnosis(diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy)
+        hint = self._hint.render(diagnosis, context)
+        return render_diagnosis(diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy, new_line=hint)
 
     @property
     def _step(self) -> Finding | None:
@@ -278,7 +283,27 @@ class OverviewPane(ClusterPane):
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
         check = check_key(self.console, selected)
-        return (self._fix_key(), reboot, test, *actions, check, *corosync, refresh, self._fold_key())
+        logs, shell = looking_keys(self.console, self._log_focus(selected), self._manual_step(selected))
+        others = (reboot, test, *actions, check, *corosync, refresh, self._fold_key())
+        if self._has_problems:
+            return (self._fix_key(), logs, shell, *others)
+        return (self._fix_key(), *others, logs, shell)
+
+    def _log_focus(self, selected: object) -> LogFocus | None:
+        """The cursor starts on a node. While the screen quotes a new line, a row without trouble leads to that line."""
+        focus = focus_of_row(self.console, selected)
+        if self._is_about_problem(selected) and (focus is None or focus.at is None):
+            return self._hint.focus or focus
+        return focus
+
+    def _is_about_problem(self, selected: object) -> bool:
+        return self.state.current_diagnosis is not None and not isinstance(selected, GridItem)
+
+    def _manual_step(self, selected: object) -> Remedy | None:
+        """The next step, unless another node is selected than the one on which its commands run."""
+        diagnosis = self.state.current_diagnosis
+        step = diagnosis.guidance.remedy if diagnosis else None
+        return step if step is not None and step.node is not None and step.node == selected else None
 
     def text_to_copy(self) -> tuple[str, str]:
         lines = next_command(self.state)

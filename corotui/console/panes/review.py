@@ -9,6 +9,7 @@ from functools import partial
 from corotui.cluster.gaps import describe_gaps
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
+from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, sections
@@ -45,10 +46,12 @@ class ReviewPane(QueryPane):
         return replace(self.key_bindings(self.state)[0], key="enter")
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
+        findings = state.review.findings if state.review else ()
         return (
             KeyBinding("r", "review again", self.refresh_result, disabled_reason=self.console.refusal(changes=False)),
             failover_key(self.console),
             KeyBinding("escape", "back", partial(self.console.show_extra_pane, None)),
+            *looking_keys(self.console, focus_of_row(self.console, self.selected, findings)),
         )
 
     def query_nodes(self) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -12,27 +11,26 @@ from math import inf
 from textual.app import ComposeResult
 
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime
-from corotui.console.activity_log import render_meaning
-from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
-from corotui.console.render.layout import WIDE, LazyRow, Piece, RenderContext, Row, StyledLine, mark, sections
+from corotui.console.panes.logs import follow_cluster_log, show_line
+from corotui.console.render.layout import WIDE, RenderContext, Row, mark, sections
+from corotui.console.render.logs import render_logs
 from corotui.console.render.overview import render_stability
 from corotui.console.render.ring import Run, as_planned, render_events, render_history, render_ring
 from corotui.console.session import Session
 from corotui.console.timeline_view import TimelineView
 from corotui.console.widgets import RowList
+from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.monitor.history.store import LinkMetrics, PastRing, adjacent_event, load_link_metrics, load_past_ring
-from corotui.monitor.journal_stream import MergedLog
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.ready import Need
 from corotui.monitor.stability.model import WEEK
 from corotui.monitor.stability.text import recent_events
-from corotui.patterns import regex
-from corotui.stack.messages import explain_line
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.workflow.state import Step, WorkflowState
 
@@ -45,9 +43,6 @@ _RUNS_SINCE = 12 * 3600.0
 """The history shows at most `_MAX_RUNS` operations, none older than this many seconds."""
 _SETTLE_TIME = 5.0
 """Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
-_LOG_PREFIX = regex(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
-"""The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""
-_LOUD_LEVELS = frozenset({"crit", "error", "warning"})
 _OF_SERVICES = ("resource-", "node-standby")  # the overview and the line about Pacemaker have these findings
 _MIN_LIST = 3  # lines that the timeline leaves to the list below it
 _MIN_TIMELINE = 5  # lines; a lower pane shows only the sentences about the stability
@@ -71,31 +66,6 @@ def render_past(past: PastRing, context: RenderContext) -> list[Row]:
     return rows
 
 
-def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) -> list[Row]:
-    """Return the log lines of a node, newest first. If `node` is "", return the lines of all nodes."""
-    rows: list[Row] = [
-        LazyRow(partial(_render_line, line, has_name=not node), line)
-        for line in reversed(lines)
-        if node in ("", line.node)
-    ]
-    return rows or context.note("The journal has no corosync messages yet.")
-
-
-def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Return a log line with its message before its source. A message of a healthy cluster is dim."""
-    known = explain_line(line.text)
-    severity = known.message.severity if known is not None else "info"
-    first = "  " if severity == "info" else mark(severity)
-    clock = f"{format_clock(line.at)}.{int(line.at * 10) % 10}"
-    prefix = _LOG_PREFIX.match(line.text)
-    message = line.text[prefix.end() :] if prefix else line.text
-    source = [line.program, *filter(None, prefix.groups() if prefix else ())]
-    name = f"{line.node} " if has_name else ""
-    is_notable = severity != "info" or not _LOUD_LEVELS.isdisjoint(source)
-    text: Piece = (message, "" if is_notable else "context")
-    return StyledLine((f"{clock} ", "context"), name, first, text, (f"  [{' '.join(source)}]", "context"))
-
-
 class RingPane(ClusterPane):
     """Shows the continuously monitored cluster, its history and its logs.
 
@@ -117,7 +87,7 @@ class RingPane(ClusterPane):
         self._activity: list[str] = []  # as last shown
         self._history_lock = asyncio.Lock()
         self._log_of: str | None = None
-        """The node whose log is shown, "" for the logs of all nodes, or None if no log is shown."""
+        """The node whose details and log are shown, or None."""
         self._figures: LinkMetrics = {}
         self._followed = ""
         """The node whose link statistics are loaded, or "" if there is none."""
@@ -211,7 +181,7 @@ class RingPane(ClusterPane):
         """Render the pane, and follow the log and link statistics of the node that it shows."""
         node = self._log_of or (self._selected_node() if self.is_split else "")
         if self.is_split or self._log_of is not None:
-            self.console.background.start_watch("logs", self._follow_logs)
+            follow_cluster_log(self.console)
         if node != self._followed:
             self._followed = node
             self._show_figures(node)
@@ -232,7 +202,7 @@ class RingPane(ClusterPane):
 
     def summary(self, state: WorkflowState) -> str:
         if self._log_of is not None:
-            return f"the log of {self._log_of or 'all nodes'} is newest first, in this machine's time"
+            return f"the log of {self._log_of} is newest first, in this machine's time"
         return "past state" if self._is_past else ""  # the header always shows the present
 
     def _selected_node(self) -> str:
@@ -245,7 +215,7 @@ class RingPane(ClusterPane):
     def enter_key(self) -> KeyBinding:
         selected = self.selected
         if isinstance(selected, LoggedLine):
-            return KeyBinding("enter", "explain", partial(self._explain, selected))
+            return KeyBinding("enter", "explain", partial(show_line, self.console, selected))
         if (cursor := self._timeline.cursor) is not None:
             about = "explain the incident at the cursor"
             return KeyBinding("enter", "incident", partial(self.console.show_incident, cursor), about)
@@ -264,15 +234,6 @@ class RingPane(ClusterPane):
         reason = "This screen updates automatically. Press 3 to diagnose the cluster."
         return KeyBinding("enter", "", do_nothing, disabled_reason=reason)
 
-    def _explain(self, line: LoggedLine) -> None:
-        """Show a log line in full, with its explanation."""
-
-        def render(context: RenderContext) -> list[Row]:
-            meaning = render_meaning(line.text, context) or context.note("No explanation is available.")
-            return sections(context.text(line.text), meaning)
-
-        self.console.open_dialog(Sheet(f"{line.node} at {format_clock(line.at)}", render))
-
     def _make_ready(self) -> None:
         """Save a configuration that corosync 3.2 accepts, and show the plan for its rollout."""
         self.workflow.edit.save_conf(self.workflow.edit.ready_conf())
@@ -284,7 +245,7 @@ class RingPane(ClusterPane):
 
     @property
     def selection_name(self) -> str:
-        return self._selected_node()
+        return self._log_of or super().selection_name
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         back = partial(self.start, self._load_past, None, -1)
@@ -295,17 +256,22 @@ class RingPane(ClusterPane):
         span = KeyBinding("c", self._timeline.next_choice, self._next_span, "show an hour, a day, a week or what fits")
         if self._log_of is not None:
             leave = KeyBinding("escape", "back", self._show_log, "close the log")
-            return (leave, doctor, span) if self._log_of else (leave, doctor)
-        if self._is_past:
+            return (leave, doctor, span, *looking_keys(self.console, focus_of_row(self.console, self._log_of)))
+        focus = focus_of_row(self.console, self.selected)
+        if (cursor := self._timeline.cursor) is not None:
             now = KeyBinding("escape", "now", self._show_log, "return to the present")
-            return (now, earlier, later, span, doctor)
+            if not isinstance(self.selected, RingEvent):
+                focus = LogFocus("the cluster", at=cursor, what="the selected moment")
+            return (now, earlier, later, span, doctor, *looking_keys(self.console, focus))
+        logs, shell = looking_keys(self.console, focus)
         return (
             earlier,
             span,
             doctor,
-            KeyBinding("o", "logs", partial(self._show_log, ""), "show the cluster logs of all nodes; / searches"),
+            logs,
             *self.corosync_keys(state, self._selected_node()),
             self.discover_key(),
+            shell,
         )
 
     # History
@@ -331,18 +297,10 @@ class RingPane(ClusterPane):
     # Logs
 
     def _show_log(self, node: str | None = None) -> None:
-        """Show the log of a node. Pass "" to show the logs of all nodes, or None to show the current cluster state."""
+        """Show the details and the log of a node, or with None the current cluster state."""
         self._past = None
         self._timeline.select(None)
         self._log_of = node
-
-    async def _follow_logs(self) -> None:
-        log = MergedLog()
-        async with aclosing(self.workflow.ring.logged_lines()) as lines:
-            async for line in lines:
-                log.add(line)
-                self.console.logged = log.lines
-                self.console.request_frame()
 
     def _next_span(self) -> None:
         self._timeline.change_span()

@@ -56,7 +56,7 @@ def render_header(
     """Return the header in the most detailed form that fits. The worst fact is never left out.
 
     `overview` is that of `state.ring`, if the caller has it already. `shown` returns the text of the screen below,
-    whose sentences the header does not repeat.
+    whose sentences the header does not repeat. It always names the services and nodes.
     """
     name = StyledLine((state.cluster.name, "strong"), faint("  read-only" if readonly else ""))
     branded = StyledLine(" ", ("corotui", "accent"), "  ", name)
@@ -194,7 +194,8 @@ def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str], below:
     named = []
     for trouble in troubles[:MAX_TROUBLES]:
         text = describe_trouble(trouble)
-        named.append(describe_trouble(trouble, counts=True) if text.lower() in below else text)
+        is_repeated = not trouble.names and text.lower() in below
+        named.append(describe_trouble(trouble, counts=True) if is_repeated else text)
     counted = [describe_trouble(trouble, counts=True) for trouble in troubles[:1]]
     forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
     return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]

@@ -145,7 +145,13 @@ def _render_headlines(findings: Sequence[Finding], context: RenderContext, most:
 
 
 def render_diagnosis(
-    diagnosis: Diagnosis, context: RenderContext, most: int, *, offers_fix: bool, is_busy: bool
+    diagnosis: Diagnosis,
+    context: RenderContext,
+    most: int,
+    *,
+    offers_fix: bool,
+    is_busy: bool,
+    new_line: Sequence[Row] = (),
 ) -> list[Row]:
     """Return the first problem, its impact and the next step, then `most` lines about other problems."""
     if not diagnosis.problems:
@@ -161,6 +167,7 @@ def render_diagnosis(
         rows = context.text(impact, style="strong") + rows
     elif impact:
         rows += context.text(impact, first="  ")
+    rows += new_line
     keys = "Press f to see the plan." if offers_fix else "Run `corotui doctor` for the instructions."
     if guidance.finding is None:
         keys = "Run `corotui doctor` for the evidence."

@@ -1,0 +1,48 @@
+"""The command that opens a shell on a node."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from corotui.cluster.model import Node, Ssh
+from corotui.ssh.interactive import shell_words, ssh_words
+from tests.support.terminal import terminal
+
+NODE = Node("node1", "db1.invalid")
+LAUNCH = ("-c", "import os, sys; os.execvp(sys.argv[1], sys.argv[1:])")
+
+
+async def test_ssh_gets_the_settings_of_the_node_and_forwards_nothing(tmp_path: Path) -> None:
+    config = tmp_path / "config"
+    config.write_text("ForwardAgent yes\nForwardX11 yes\nRemoteForward 1234 localhost:22\nRemoteCommand true\n")
+    known_hosts = tmp_path / "100% mine" / "known_hosts"
+    node = Node("node1", "db1.invalid", Ssh("admin", 2222, sudo=True, jump="me@gate.invalid", key="/keys/my key"))
+    program, *options = await ssh_words(node, "", known_hosts, str(config), tmp_path / "log")
+    output = subprocess.check_output([program, "-G", *options], text=True)  # noqa: ASYNC221
+    settings = dict(line.partition(" ")[::2] for line in output.splitlines())
+    expected = {"user": "admin", "port": "2222", "proxyjump": "me@gate.invalid:22", "identityfile": "/keys/my key"}
+    assert expected.items() <= settings.items()
+    assert (settings["forwardagent"], settings["forwardx11"], "remoteforward" in settings) == ("no", "no", False)
+    assert str(known_hosts) in settings["userknownhostsfile"]
+    assert options[-1].startswith("sudo ")
+
+
+@pytest.mark.parametrize(("key", "has_run"), [("\n", True), ("\x03", False)])
+def test_typed_command_runs_only_after_enter(tmp_path: Path, key: str, has_run: bool) -> None:
+    marker = tmp_path / "m"
+    words = shell_words(NODE, f"touch '{marker}' # waiting", is_root=True)
+    with terminal(*words, program=LAUNCH, size=(200, 24), SHELL="/bin/sh", HOME=str(tmp_path)) as ui:
+        ui.wait_for("# waiting")
+        assert not marker.exists()
+        ui.press(key)
+        ui.read(lambda: False, 0.3)  # readline discards what is typed together with Ctrl+C
+        ui.press("echo $((40 + 2))nd\n")
+        ui.wait_for("42nd")
+    assert marker.exists() is has_run
+
+
+def test_command_with_a_newline_is_not_typed() -> None:
+    assert shell_words(NODE, "true\nreboot", is_root=True) == shell_words(NODE, "", is_root=True)
