@@ -10,9 +10,9 @@ The part "setup" starts three bare nodes with two links, builds a cluster from s
 and runs the doctor. The parts "overview", "reboot" and "timeline" start replicated PostgreSQL, and isolate its primary,
 reboot its nodes or disturb its ring. The part "fencing" sets up fencing on bare nodes with BMCs, and tests it.
 The part "emergency" cuts the power of a primary and of its BMC, and declares that node dead. The part "diagnosis"
-blocks a firewall under the overview, and then breaks nft. The part "check" lets a check of PostgreSQL fail.
-All remove their nodes again, and have the same requirements as `corotui practice`. The cluster list
-shows example data.
+blocks a firewall under the overview, and then breaks nft. The part "check" lets a check of PostgreSQL fail, and
+"logs" lets a job break a service. All remove their nodes again, and have the same requirements as `corotui practice`.
+The cluster list shows example data.
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
+from corotui.diagnosis.log_context.focus import LEAD
 from corotui.directory.directory import Directory
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.health import HealthKind
@@ -52,6 +53,7 @@ from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
+from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.disasters import Site, open_site
 from tests.support.nodes.postgresql import Database, output_of
 from tests.support.nodes.reboots import ALLOWED, Event, run_until, second_directory
@@ -434,6 +436,44 @@ async def run_diagnosis(folder: Path) -> None:
         practice.down(cluster.name)
 
 
+_ORDERS = """
+cat >/usr/local/bin/orders <<'END'
+#!/bin/sh
+until grep -q valid /etc/orders.key; do echo "waiting for the license server"; sleep 2; done
+systemd-notify --ready
+while grep -q valid /etc/orders.key; do echo "processed 12 orders"; sleep 3; done
+END
+chmod +x /usr/local/bin/orders
+echo valid >/etc/orders.key
+printf '[Service]\\nType=notify\\nNotifyAccess=all\\nExecStart=/usr/local/bin/orders\\n' >/etc/systemd/system/orders.service
+systemctl daemon-reload
+"""
+_ORDERS_RESOURCE = """cibadmin -C -o resources -X '<primitive id="orders" class="systemd" type="orders"><operations>
+<op id="orders-monitor" name="monitor" interval="5s"/><op id="orders-start" name="start" interval="0" timeout="10s"/>
+</operations></primitive>'"""
+
+
+async def run_logs(folder: Path) -> None:
+    """Let a job break a service on all nodes, and take the overview and the new lines."""
+    cluster = practice.up("shop", practice.Shape(pacemaker=True))
+    try:
+        await _apply(cluster)
+        on_all(cluster, _ORDERS)
+        async with open_camera(cluster.directory, folder) as camera:
+            await camera.until(lambda state: _troubles(state) == set())
+            inside(cluster, "node1", _ORDERS_RESOURCE)
+            await asyncio.sleep(LEAD + 30)  # so that the start of the cluster is not new
+            on_all(cluster, "logger -t rotate-keys 'replaced /etc/orders.key'; echo new >/etc/orders.key")
+            await asyncio.sleep(60)
+            await camera.until(lambda _: "New in the log" in camera.screen)
+            await camera.take("overview-new-line")
+            await camera.press("o")
+            await camera.until(lambda _: "New means" in camera.screen)
+            await camera.take("logs")
+    finally:
+        practice.down(cluster.name)
+
+
 async def _apply(cluster: PracticeCluster) -> None:
     words = ("-m", "corotui", "apply", cluster.directory, "--yes")
     applying = await asyncio.create_subprocess_exec(sys.executable, *words)
@@ -479,7 +519,18 @@ async def main() -> int:
     parser.add_argument("folder", nargs="?", type=Path, default=Path(__file__).parent.parent / "screenshots")
     parser.add_argument(
         "--only",
-        choices=("setup", "diagnosis", "fencing", "overview", "check", "reboot", "timeline", "emergency", "list"),
+        choices=(
+            "setup",
+            "diagnosis",
+            "fencing",
+            "overview",
+            "check",
+            "logs",
+            "reboot",
+            "timeline",
+            "emergency",
+            "list",
+        ),
     )
     parser.add_argument("--name", default="", help="the practice cluster to use; the overview's fault is not healed")
     arguments = parser.parse_args()
@@ -494,6 +545,8 @@ async def main() -> int:
         await run_on_database(take_overview, arguments.folder, arguments.name)
     if arguments.only in (None, "check"):
         await run_on_database(take_check, arguments.folder, arguments.name)
+    if arguments.only in (None, "logs"):
+        await run_logs(arguments.folder)
     if arguments.only in (None, "reboot"):
         await run_on_database(take_reboot, arguments.folder, arguments.name)
     if arguments.only in (None, "timeline"):

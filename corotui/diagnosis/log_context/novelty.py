@@ -100,7 +100,9 @@ def _rated(item: NewLine) -> NewLine | None:
         is_effect = rated.is_failure or (rated.entry is not None and is_symptom(rated.entry))
         if is_effect or rated.gravity < Gravity.ERROR:
             return None
-    return replace(item, gravity=rated.gravity)
+    else:  # Pacemaker has only passed on the output of an agent
+        line = replace(line, text=rated.text, program=rated.resource or rated.program or line.program)
+    return replace(item, line=line, gravity=rated.gravity)
 
 
 def _is_new(focus: LogFocus, items: Sequence[NewLine], *, is_known: bool) -> bool:

@@ -46,7 +46,13 @@ def most_telling(focus: LogFocus, lines: Sequence[NewLine], count: int) -> list[
     nearest = sorted(lines, key=distance)
     errors = [item for item in nearest if item.is_error and not _is_aside(focus, item)]
     errors.sort(key=lambda item: -explanatory_weight(item.gravity, item.line.text))
-    chosen = list(dict.fromkeys((*errors[: count // 2], *nearest)))[:count]
+    # One failure logs many errors, and the line that explains it may be the only one of its program.
+    chosen = errors[: count // 2]
+    for item in nearest:
+        is_first_of_program = all(other.line.program != item.line.program for other in chosen)
+        if is_first_of_program and not _is_aside(focus, item) and not _is_aftermath(focus, item):
+            chosen.append(item)
+    chosen = list(dict.fromkeys((*chosen, *nearest)))[:count]
     return sorted(chosen, key=lambda item: item.line.at)
 
 

@@ -107,7 +107,7 @@ def test_reactions_of_the_cluster_are_left_out_but_not_the_output_of_an_agent():
     reaction = "warning: Unexpected result (error) was recorded for start of orders on ash"
     output = f"notice: orders_start_0[7] error output [ {ERROR} ]"
     found = new_lines(line(1, reaction, program="pacemaker-schedulerd"), line(1, output, program="pacemaker-execd"))
-    assert texts(found) == [output]
+    assert [(item.line.program, item.line.text) for item in found] == [("orders", ERROR)]
 
 
 def test_burst_keeps_its_ends_and_its_errors():
@@ -132,3 +132,9 @@ def test_end_of_the_failed_unit_comes_after_the_line_of_another_program() -> Non
         line(-3, "replaced the key"), line(-1, "orders.service: Deactivated successfully.", program="systemd")
     )
     assert texts(most_telling(focus, lines, 1)) == ["replaced the key"]
+
+
+def test_errors_of_one_program_do_not_displace_the_line_of_another() -> None:
+    errors = [line(0, f"{word} {word}: {ERROR}") for word in WORDS]
+    job = line(-20, "raised the cache size", program="tuning")
+    assert job in [item.line for item in most_telling(FOCUS, new_lines(job, *errors), 4)]
