@@ -445,7 +445,8 @@ while grep -q valid /etc/orders.key; do echo "processed 12 orders"; sleep 3; don
 END
 chmod +x /usr/local/bin/orders
 echo valid >/etc/orders.key
-printf '[Service]\\nType=notify\\nNotifyAccess=all\\nExecStart=/usr/local/bin/orders\\n' >/etc/systemd/system/orders.service
+printf '%s\\n' '[Service]' Type=notify NotifyAccess=all ExecStart=/usr/local/bin/orders \\
+    >/etc/systemd/system/orders.service
 systemctl daemon-reload
 """
 _ORDERS_RESOURCE = """cibadmin -C -o resources -X '<primitive id="orders" class="systemd" type="orders"><operations>

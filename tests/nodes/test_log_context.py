@@ -127,6 +127,7 @@ async def test_failing_journalctl_is_named_and_hides_no_other_node(ring: Practic
 @pytest.mark.core
 def test_shell_returns_to_the_console_and_the_logs_follow(ring: PracticeCluster, tmp_path: Path) -> None:
     path = directory(ring, tmp_path / "db")
+    assert corotui("pull", path, "--yes").returncode == 0
     assert corotui("facts", path).returncode == 0
     with terminal(str(path)) as ui:
         ui.wait_for("quorate")

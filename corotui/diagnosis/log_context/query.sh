@@ -96,6 +96,8 @@ journal_kinds() {
         newest_first "$most_earlier" journal --since="@$((since - 604800))" --until="@$((since - 1))" \
             "SYSLOG_IDENTIFIER=$program" + "_COMM=$program"
     done | tidy | by_kind
+    # A program that is silent here may have moved to the failing node.
+    newest_first "$most_earlier" journal --since="@$((since - 3600))" --until="@$((since - 1))" | tidy | by_kind
 } 4>&1
 
 journal_lines() { journal_period | tidy; }
