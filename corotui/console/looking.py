@@ -11,7 +11,7 @@ from corotui.cluster.finding import Finding, FindingKey, Remedy
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import REDACTED, redact
 from corotui.cluster.short_names import short_name
-from corotui.console.keys import KeyBinding, KeyScope
+from corotui.console.keys import KeyBinding
 from corotui.console.render.findings import find_selected
 from corotui.console.render.grid import GridItem
 from corotui.console.session import READONLY_REASON, Session
@@ -45,9 +45,7 @@ def focus_of_row(console: Session, subject: object, findings: Sequence[Finding] 
 def looking_keys(console: Session, focus: LogFocus | None, step: Remedy | None = None) -> Sequence[KeyBinding]:
     """Return the keys for the logs and the shell. The shell offers the commands of a manual `step`."""
     about = "show what all programs have logged"
-    logs = KeyBinding(
-        "o", "logs", partial(console.show_logs, focus), about, "" if focus else _NO_STATE, scope=KeyScope.SELECTION
-    )
+    logs = KeyBinding("o", "logs", partial(console.show_logs, focus), about, "" if focus else _NO_STATE)
     return logs, shell_key(console, focus.nodes if focus else (), step)
 
 
@@ -66,7 +64,7 @@ def shell_key(console: Session, nodes: Sequence[str], step: Remedy | None = None
     start = partial(console.background.start, partial(_run_shell, console, node, typed))
     about = "open a root shell on the node"
     label = f"shell on {short_name(node)}" if node else "shell"
-    return KeyBinding("exclamation_mark", label, start, about, reason, scope=KeyScope.SELECTION)
+    return KeyBinding("exclamation_mark", label, start, about, reason)
 
 
 def _manual_command(step: Remedy | None) -> str:

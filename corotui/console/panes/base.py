@@ -18,7 +18,6 @@ from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.navigation import SETUP_STEPS
 from corotui.console.render.findings import alike_findings, find_selected
-from corotui.console.render.grid import GridItem
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
@@ -87,8 +86,7 @@ class StepPane(ConsolePart, Vertical):
     @property
     def selection_name(self) -> str:
         """The heading of the selected item's actions in the menu."""
-        selected = self.selected
-        return str(selected) if isinstance(selected, str | GridItem) else "Selected row"
+        return str(self.selected)
 
     @property
     def is_typing(self) -> bool:

@@ -245,7 +245,7 @@ class RingPane(ClusterPane):
 
     @property
     def selection_name(self) -> str:
-        return self._log_of or super().selection_name
+        return self._selected_node()
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         back = partial(self.start, self._load_past, None, -1)
