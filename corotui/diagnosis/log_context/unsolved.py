@@ -25,6 +25,8 @@ def unsolved_focus(diagnosis: Diagnosis) -> LogFocus | None:
     """Return the focus of the first problem, unless it has a certain cause and a specific step."""
     if diagnosis.ring is None or not diagnosis.problems or diagnosis.guidance.awaited:
         return None
+    if any(node.hung for node in diagnosis.evidence):
+        return None  # a further query would add to the load of that node, and delay the answer
     problem = diagnosis.problems[0]
     if problem.code == NODE_UNREACHABLE or _is_solved(problem):
         return None

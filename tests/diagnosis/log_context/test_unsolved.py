@@ -1,0 +1,40 @@
+"""For which diagnoses the nodes are queried for new lines."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.basis import SEEN, inferred
+from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.diagnosis.doctor.guidance import Diagnosis
+from corotui.diagnosis.log_context.unsolved import unsolved_focus
+from tests.support import console_states
+from tests.support.states import NOW
+
+RING = console_states.ring(healthy=False).ring
+FIX = Remedy("open the port", "node3", commands=("true",))
+SOLVED = Finding(Severity.ERROR, "host-firewall", "", "node3", remedies=(FIX,), role=Role.PROBLEM, basis=SEEN)
+GUESS = replace(SOLVED, basis=inferred("Test it."))
+
+
+@pytest.mark.parametrize(
+    ("problem", "nodes"),
+    [
+        (SOLVED, None),
+        (GUESS, ("node3",)),
+        (replace(SOLVED, remedies=(Remedy("remove the cause", manual="Read the log."),)), ("node3",)),
+    ],
+    ids=["solved", "not certain", "no specific step"],
+)
+def test_only_an_unsolved_problem_has_a_focus(problem, nodes):
+    focus = unsolved_focus(Diagnosis(NOW, frozenset(), (problem,), ring=RING))
+    assert (focus and focus.nodes) == nodes
+
+
+def test_overloaded_node_is_spared():
+    slow = NodeEvidence("node1", RING.nodes[0], hung=("journalctl timed out",))
+    assert unsolved_focus(Diagnosis(NOW, frozenset(), (GUESS,), evidence=(slow,), ring=RING)) is None
