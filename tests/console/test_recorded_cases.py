@@ -19,7 +19,8 @@ _COMMAND_FOR_A_SCREEN = re.compile(r"`corotui (doctor|why|man) (?!\S+ --at)")
 
 
 def faults_of(state, name: str, parts: list[str]) -> list[str]:
-    faults = [f"twice: {sentence}" for sentence in repeated_sentences(parts)]
+    # The first part is the header, which names the services and nodes even if the pane does too.
+    faults = [f"twice: {sentence}" for sentence in repeated_sentences(parts[1:])]
     faults += _COMMAND_FOR_A_SCREEN.findall(" ".join(" ".join(parts).split()))
     problems, guidance = state.diagnosis.problems, state.diagnosis.guidance
     if problems and name != "ring":
