@@ -41,7 +41,7 @@ class LogContext(Operations):
         resources = {}
         if incident.trigger.kind in RESOURCE_TRIGGERS:
             # Without the configuration, only the log files outside /var/log are missing.
-            with suppress(CorotuiError, KeyError):
+            with suppress(CorotuiError):
                 shell = (await self.shells.connected()).shell(incident.trigger.node)
                 resources = dict((await fetch_cib(shell)).config.resources)
         return await self.new_lines(incident_focus(incident, report.incidents, resources))

@@ -21,7 +21,7 @@ async def test_ssh_gets_the_settings_of_the_node_and_forwards_nothing(tmp_path: 
     known_hosts = tmp_path / "100% mine" / "known_hosts"
     node = Node("node1", "db1.invalid", Ssh("admin", 2222, sudo=True, jump="me@gate.invalid", key="/keys/my key"))
     program, *options = await ssh_words(node, "", known_hosts, str(config), tmp_path / "log")
-    output = subprocess.check_output([program, "-G", *options], text=True)  # noqa: ASYNC221
+    output = subprocess.check_output([program, "-G", *options], text=True)  # noqa: ASYNC221 - no other task waits
     settings = dict(line.partition(" ")[::2] for line in output.splitlines())
     expected = {"user": "admin", "port": "2222", "proxyjump": "me@gate.invalid:22", "identityfile": "/keys/my key"}
     assert expected.items() <= settings.items()

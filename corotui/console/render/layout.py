@@ -350,3 +350,11 @@ def sections(*parts: Sequence[Row]) -> list[Row]:
 def plain_text(rows: Iterable[Row]) -> str:
     """Return rows as text."""
     return "\n".join(row.line.plain.rstrip() for row in rows)
+
+
+def cut_rows(rows: list[Row], most: int, context: RenderContext) -> list[Row]:
+    """Return the first rows of a text. The last one ends with an ellipsis if the text goes on."""
+    if len(rows) <= most:
+        return rows
+    last = StyledLine(rows[most - 1].line, " …").truncate(context.width)
+    return [*rows[: most - 1], Row(last)]

@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from corotui.cluster.phrasing import format_clock
-from corotui.console.render.layout import LazyRow, Piece, RenderContext, Row, StyledLine, faint, item, mark
+from corotui.console.render.layout import LazyRow, Piece, RenderContext, Row, StyledLine, cut_rows, faint, item, mark
 from corotui.diagnosis.log_context.text import short_source
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
@@ -47,9 +47,7 @@ def render_new_lines(lines: Sequence[NewLine], focus: LogFocus, context: RenderC
         count = f" {new.count}×" if new.count > 1 else ""
         first = StyledLine(faint(format_clock(line.at)), f" {nodes} ", (f"{short_source(new)}{count} ", "accent"))
         wrapped = first.wrap(line.text, context.width, style="needs" if new.is_error else "", indent=9)
-        if len(wrapped) > _MAX_ROWS:
-            wrapped = [*wrapped[: _MAX_ROWS - 1], StyledLine(wrapped[_MAX_ROWS - 1], " …").truncate(context.width)]
-        rows += item(line, [Row(part) for part in wrapped])
+        rows += item(line, cut_rows([Row(part) for part in wrapped], _MAX_ROWS, context))
     return _with_moment(rows, focus, context)
 
 

@@ -16,6 +16,7 @@ from corotui.console.render.layout import (
     Row,
     StyledLine,
     StyleName,
+    cut_rows,
     faint,
     item,
     mark,
@@ -133,7 +134,7 @@ def _render_findings(ring: Ring, context: RenderContext, most: int) -> list[Row]
 def _render_headlines(findings: Sequence[Finding], context: RenderContext, most: int) -> list[Row]:
     if len(findings) == 1 and most > 1:
         (only,) = findings
-        return _cut(context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity)), most, context)
+        return cut_rows(context.text(only.what, style=_STYLES[only.severity], first=mark(only.severity)), most, context)
     rows = []
     for finding in findings[:most]:
         line = StyledLine(mark(finding.severity), (finding.headline, _STYLES[finding.severity]))
@@ -162,7 +163,8 @@ def render_diagnosis(
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in impact:
-        rows += _cut(context.text(effect.headline, first="  "), _MAX_CAUSE_LINES, context)  # the next step is about it
+        # The next step is about it.
+        rows += cut_rows(context.text(effect.headline, first="  "), _MAX_CAUSE_LINES, context)
     if impact and others:  # it may follow from another problem than the first
         rows = context.text(impact, style="strong") + rows
     elif impact:
@@ -202,15 +204,7 @@ def render_earlier_diagnosis(
 
 def _render_cause(finding: Finding, text: str, context: RenderContext) -> list[Row]:
     rows = context.text(text, style=_STYLES[finding.severity], first=mark(finding.severity))
-    return _cut(rows, _MAX_CAUSE_LINES, context)
-
-
-def _cut(rows: list[Row], most: int, context: RenderContext) -> list[Row]:
-    """Return the first rows of a text. The last one ends with an ellipsis if the text goes on."""
-    if len(rows) <= most:
-        return rows
-    last = StyledLine(rows[most - 1].line, " …").truncate(context.width)
-    return [*rows[: most - 1], Row(last)]
+    return cut_rows(rows, _MAX_CAUSE_LINES, context)
 
 
 def render_stability(ring: Ring, context: RenderContext) -> list[Row]:

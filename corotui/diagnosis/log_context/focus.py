@@ -13,7 +13,7 @@ from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.services.check_result import CheckOutcome
+from corotui.monitor.services.check_result import failing_services
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig
@@ -81,17 +81,19 @@ class FocusFinder:
         members = self._members(name)
         names = {member.name for member in members}
         failures = [item for item in (self.ring.cib.failures if self.ring.cib else ()) if item.resource in names]
-        failed_checks = [check for check in self.ring.checks if check.outcome is CheckOutcome.FAILED]
-        if not failures or any(check.service == name for check in failed_checks):
+        if not failures or name in failing_services(self.ring.checks):
             nodes = [node for member in members for node in (*member.promoted, *member.nodes)]
             return self._at(name, self._own_names(nodes), None, "", members)
         last = max(failures, key=lambda failure: failure.at)
         nodes = self._own_names([last.node, *(failure.node for failure in failures)])
-        ahead = self.ring.stability.clocks_ahead.get(nodes[0], 0.0) if self.ring.stability else 0.0
         # A start that times out has begun long before its incident, and a loop long before its last failure.
         failed = lasting(last.at - _REPORTED_WITHIN, last.at + last.seconds + _REPORTED_WITHIN, [last.resource])
         incident = owner_of(failed, self.incidents, lambda extent: extent)
-        at = min(last.at, inf if incident is None else incident.since) - ahead
+        at: float = last.at
+        if incident is not None:
+            at = min(at, incident.since)
+        if self.ring.stability:
+            at -= self.ring.stability.clocks_ahead.get(nodes[0], 0.0)
         return self._at(name, nodes, at, f"{last.resource} began to fail", members)
 
     def of_nodes(self, nodes: Sequence[str]) -> LogFocus:
