@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ignore_event
-from corotui.diagnosis.doctor.validity import LOOP_REFRESH
+from corotui.diagnosis.doctor.validity import loop_refresh
 from corotui.directory.directory import Directory
 from corotui.errors import is_known_error, known_errors
 from corotui.monitor.bug_log import BugLog
@@ -97,10 +97,11 @@ class UnaskedDiagnosis(Operations):
     def _is_due(self, symptoms: Symptoms, ring: Ring) -> bool:
         diagnosed, ended_at = self._tried
         diagnosis = self.state.diagnosis
-        if diagnosis is not None and diagnosis.has_loop and time.monotonic() - ended_at >= LOOP_REFRESH:
-            return True
-        if diagnosis is not None and diagnosis.has_loop and diagnosis.is_about(ring):
-            return False
+        if diagnosis is not None and diagnosis.has_loop:
+            if time.monotonic() - ended_at >= loop_refresh(diagnosis.findings):
+                return True
+            if diagnosis.is_about(ring):
+                return False
         if symptoms != diagnosed or (diagnosis is not None and diagnosis.is_overtaken(ring)):
             return self._schedule.start_for_change(symptoms, time.monotonic())
         # The doctor sees faults that the monitor does not, so only another diagnosis can tell that they are over.

@@ -267,5 +267,18 @@ async def test_diagnosis_of_a_loop_outlasts_its_symptoms_until_the_next_one(scen
         await scene.several_polls()
         assert (scene.workflow.state.current_diagnosis.has_loop, len(doctor.calls)) == (True, 1)
         doctor.finding = replace(STOPPED, severity=Severity.INFO, code="lost-lately")
-        monkeypatch.setattr("corotui.workflow.unasked_diagnosis.LOOP_REFRESH", 0.0)
+        monkeypatch.setattr("corotui.diagnosis.doctor.validity.LOOP_REFRESH", 0.0)
         await scene.until(lambda: not (scene.workflow.state.diagnosis and scene.workflow.state.diagnosis.has_loop))
+
+
+async def test_loop_is_diagnosed_again_when_its_next_round_is_overdue(scene: Scene, monkeypatch) -> None:
+    monkeypatch.setattr("corotui.diagnosis.doctor.validity.LOOP_REFRESH", 3600.0)
+    doctor = SlowDoctor()
+    doctor.finding = replace(STOPPED, code="restarts", disturbs=("node3",), overdue_in=0.0)
+    doctor.may_end.set()
+    scene.stop_node3()
+    async with scene.watching():
+        await scene.until(lambda: scene.diagnosed)
+        doctor.finding = STOPPED  # another fault of the same node, whose symptoms the loop has had too
+        await scene.until(lambda: not scene.workflow.state.diagnosis.has_loop)
+        assert [finding.code for finding in scene.workflow.state.diagnosis.problems] == [STOPPED.code]

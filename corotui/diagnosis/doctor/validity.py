@@ -14,7 +14,7 @@ if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 
 LOOP_REFRESH = 30.0
-"""Seconds between two diagnoses of a loop. Its symptoms do not show when it has ended."""
+"""The most seconds between two diagnoses of a loop. Its symptoms do not show when it has ended."""
 _SUMMARIES = (HealthKind.PACEMAKER_ERROR, HealthKind.PACEMAKER_WARNING, HealthKind.UNSTABLE)
 """These have no subject, and stand for the other symptoms."""
 
@@ -35,6 +35,15 @@ def _is_of_loop(symptom: HealthProblem, disturbed: set[str]) -> bool:
     if symptom.subject or symptom.node:
         return not disturbed.isdisjoint((symptom.subject, symptom.node))
     return symptom.kind in _SUMMARIES
+
+
+def loop_refresh(findings: Sequence[Finding]) -> float:
+    """Return the seconds after which a loop needs a new diagnosis. Until then, it hides other faults of its node."""
+    seconds = LOOP_REFRESH
+    for finding in findings:
+        if finding.overdue_in is not None:
+            seconds = min(seconds, finding.overdue_in)
+    return seconds
 
 
 def has_loop_ended(findings: Sequence[Finding], ring: Ring) -> bool:

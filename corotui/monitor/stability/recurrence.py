@@ -18,6 +18,11 @@ def expected_within(times: Sequence[float]) -> float:
     return 1.5 * pause + GRACE
 
 
+def overdue_in(times: Sequence[float], now: float) -> float:
+    """Return the seconds that are left for the next repetition. They are negative once it is overdue."""
+    return times[-1] + expected_within(times) - now
+
+
 def is_overdue(times: Sequence[float], now: float) -> bool:
     """True if something that happened at these times should have happened again by now."""
-    return now - times[-1] > expected_within(times)
+    return overdue_in(times, now) < 0

@@ -94,3 +94,9 @@ async def test_loop_needs_a_quick_or_regular_repetition(ages: list[int], status:
 
 async def test_job_that_precedes_only_one_stop_is_not_blamed() -> None:
     assert not loops(await assess([25, 5], lambda at: [job(at, f"other{at}.service"), *restart(at)]))
+
+
+@pytest.mark.parametrize(("ages", "seconds"), [([15, 5], 20), ([40, 20], 20), ([70, 10], 90)])
+async def test_loop_says_when_its_next_round_is_overdue(ages: list[int], seconds: int) -> None:
+    [finding] = loops(await assess(ages, lambda at: restart(at, status=KILLED)))
+    assert finding.overdue_in == pytest.approx(seconds, abs=2)

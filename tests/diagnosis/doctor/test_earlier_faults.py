@@ -14,6 +14,7 @@ from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
 from corotui.diagnosis.doctor.checks.latency import latency_high
 from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
+from corotui.diagnosis.doctor.checks.packets import packets_lost
 from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling_pause
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
@@ -136,3 +137,20 @@ async def test_latency_after_a_lost_carrier_does_not_hide_the_flapping(nodes, ca
     after = {(1, 0): {"latency_samples": 100, "latency_ave": 39_200}}
     node = replace(node, facts=replace(node.facts, interfaces=interfaces), counters=before, counters_later=after)
     assert len(list(latency_high(replace(context, nodes=(node,))))) == count
+
+
+@pytest.mark.parametrize(("carrier_changes", "codes"), [(2, ["packet-loss"]), (12, [])])
+async def test_pings_that_a_lost_carrier_has_dropped_are_no_packet_loss(nodes, carrier_changes: int, codes) -> None:
+    context = await context_with(nodes, *flaps("node2"))
+    sampled = []
+    for node in context.nodes:
+        before, after = {}, {}
+        for peer, number in context.node_ids.items():
+            answered = 4 if "node2" in (peer, node.name) else 10
+            before[number, 0] = {"tx_ping_packets": 0, "rx_pong_packets": 0}
+            after[number, 0] = {"tx_ping_packets": 10, "rx_pong_packets": answered}
+        first = node.facts.interfaces[0]
+        interfaces = (replace(first, carrier_changes=2), replace(first, name="eth9", carrier_changes=carrier_changes))
+        facts = replace(node.facts, interfaces=interfaces) if node.name == "node2" else node.facts
+        sampled.append(replace(node, facts=facts, counters=before, counters_later=after))
+    assert [finding.code for finding in packets_lost(replace(context, nodes=tuple(sampled)))] == codes

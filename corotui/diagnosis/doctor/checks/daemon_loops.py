@@ -18,7 +18,7 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.pacemaker_checks.failures import quotation
-from corotui.monitor.stability.recurrence import GRACE, is_overdue
+from corotui.monitor.stability.recurrence import GRACE, is_overdue, overdue_in
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
 
 PACEMAKER_RESTARTS = "pacemaker-restarts"
@@ -178,5 +178,6 @@ def _finding(node: NodeEvidence, ends: Sequence[DaemonEnd], what: str, remedy: R
         why=f"Each time, {consequence}. The last time was at {format_clock(ends[-1].at)}.",
         remedies=(remedy,),
         breaks=(Subject(Part.PACEMAKER, node.name),),
+        overdue_in=overdue_in([end.at for end in ends], node.now),
         basis=REPORTED,
     )

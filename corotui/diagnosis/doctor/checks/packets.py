@@ -12,6 +12,7 @@ from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Se
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
+from corotui.diagnosis.doctor.checks.instability import has_flapping_carrier
 from corotui.diagnosis.doctor.checks.shared.local_suspects import is_about_packets, local_suspects
 from corotui.diagnosis.doctor.checks.shared.log_relevance import logged_extent, symptom_extent
 from corotui.diagnosis.doctor.checks.shared.logged_problems import logged_problems
@@ -218,6 +219,8 @@ def _find_losses(context: DiagnosisContext, names: Sequence[str]) -> dict[LinkEn
     losing: dict[LinkEnds, PingCount] = {}
     dead: dict[LinkEnds, PingCount] = {}
     for pair, number in product(combinations(names, 2), link_numbers(context)):
+        if has_flapping_carrier(context, number) and not are_disconnected(context, *pair):
+            continue  # the pings were lost while the carrier was, which `link-flaps` reports
         count = count_pings(context, [pair], link=number)
         if (number, *pair) in down and count.answered and count.is_lossy and not _blocked_directions(context, pair):
             broken[number, *pair] = count

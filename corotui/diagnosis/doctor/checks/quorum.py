@@ -43,7 +43,7 @@ from corotui.monitor.pacemaker_checks.nodes import partition_stop
 from corotui.monitor.proxmox import pmxcfs
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.monitor.stability.model import MANY_FAILURES, DisturbanceKind
-from corotui.monitor.stability.recurrence import is_overdue
+from corotui.monitor.stability.recurrence import is_overdue, overdue_in
 from corotui.stack.logs.conditions import without_ended
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import lines_of_kind
@@ -312,6 +312,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 ),
                 breaks=(Subject(Part.MEMBERSHIP, name),) if context.is_outside_ring(name) else (),
                 disturbs=disturbed_by_node(context, name),
+                overdue_in=overdue_in(recent, node.view.taken_at),
                 basis=basis,
             )
 
