@@ -20,7 +20,6 @@ from tests.support.isolation import quick_path
 from tests.support.run_record import file_of, read_durations
 from tests.support.safe_parsing import parse_without_garbage_collection
 from tests.support.selection import group_of, selected_groups
-from tests.support.simulation.memory import FILE_VARIABLE
 
 # A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
 # `--hypothesis-seed=N` selects other examples. Hypothesis would ignore both in CI, where it derandomizes by default.
@@ -30,9 +29,6 @@ settings.load_profile("corotui")
 # Keep the hundreds of test clusters out of the user's list of known clusters.
 os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="corotui-tests-state-")
 atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
-
-# The workers inherit this file, and so run each of the simulation's calls of Pacemaker's tools only once.
-os.environ.setdefault(FILE_VARIABLE, f"{os.environ['XDG_STATE_HOME']}/simulation.db")
 
 # On a cluster node, commands without an argument would use that node's cluster.
 hosts.CONF_PATH = "/nonexistent/corosync.conf"

@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-import os
 from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.support.pacemaker_tools import require_images
-from tests.support.simulation import memory
 from tests.support.simulation.driver import Driver, Start
 
 
 @pytest.fixture(autouse=True, scope="session")
-def _shared_memory(tmp_path_factory: pytest.TempPathFactory) -> None:
+def _images() -> None:
     require_images()
-    folder = tmp_path_factory.getbasetemp()
-    if "PYTEST_XDIST_WORKER" in os.environ:
-        folder = folder.parent
-    os.environ.setdefault(memory.FILE_VARIABLE, str(folder / "simulation.db"))
 
 
 @pytest.fixture

@@ -88,12 +88,17 @@ def _unpacked_packages(version: str) -> Path:
 
 
 @cache
+def tools_root(version: str) -> Path:
+    """Return the root of a system that has a Pacemaker version."""
+    if version in _WITH_NODE_IMAGE:
+        return ensure_image(Image.PACEMAKER, RELEASES[version])
+    return _unpacked_packages(version)
+
+
+@cache
 def tools_folder(version: str) -> Path:
     """Return a folder with the tools of a Pacemaker version."""
-    if version in _WITH_NODE_IMAGE:
-        root = ensure_image(Image.PACEMAKER, RELEASES[version])
-    else:
-        root = _unpacked_packages(version)
+    root = tools_root(version)
     loader = next(chain(root.glob("usr/lib/*/ld-linux*.so.*"), root.glob("lib/*/ld-linux*.so.*")))
     libraries = f"{loader.parent}:{root}/usr/lib/{loader.parent.name}:{root}/usr/lib"
     folder = Path(tempfile.mkdtemp(prefix=f"corotui-tests-pacemaker-{version}-"))

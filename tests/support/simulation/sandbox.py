@@ -60,11 +60,11 @@ def _root(_process: int) -> tuple[Path, Path]:
 
 
 def run_in_sandbox(files: Files, command: str, stdin: bytes) -> ShellResult:
-    return _run_shell(tuple(sorted(files.items())), command, stdin, _STUBS)
+    return _run_shell(tuple(sorted(files.items())), command, stdin)
 
 
-@remembered
-def _run_shell(files: tuple, command: str, stdin: bytes, _stubs: str) -> ShellResult:
+@remembered(lambda *_: _root(os.getpid())[1])
+def _run_shell(files: tuple, command: str, stdin: bytes) -> ShellResult:
     root, image = _root(os.getpid())
     for top in _TOPS:
         shutil.rmtree(root / top, ignore_errors=True)

@@ -15,7 +15,7 @@ from functools import lru_cache
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
-from tests.support.pacemaker_tools import for_release, tools_folder
+from tests.support.pacemaker_tools import for_release, tools_folder, tools_root
 from tests.support.simulation.memory import remembered
 
 SCHEMA = "pacemaker-3.9"
@@ -35,7 +35,7 @@ class ToolResult:
     files: dict[str, str]
 
 
-@remembered
+@remembered(lambda version, *_: tools_root(version))
 def run_on_cib(version: str, cib: str, words: tuple[str, ...], stdin: str = "") -> ToolResult:
     """Run a tool on cib.xml. The result has the files that the tool has written."""
     with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
