@@ -127,6 +127,14 @@ async def test_new_node_gets_pacemaker_and_its_key(cluster: Growing, directory: 
     assert (await cluster.plan()).additions == NO_ADDITIONS
 
 
+@pytest.mark.parametrize(("tools", "installs"), [((), ["pacemaker"]), (("crm_mon",), [])])
+async def test_pacemaker_without_its_tools_is_installed_again(cluster: Growing, tools: tuple, installs: list) -> None:
+    new = replace(FACTS["node3"], os=Os(package_tool="apt"), commands=("apt-get", "pacemakerd", *tools))
+    members = Cluster("db", tuple(Node(name, name) for name in NAMES))
+    plan = await plan_rollout(Shells(cluster.machines), members, THREE, FACTS | {"node3": new})
+    assert [node["install"] for node in plan.to_json()["new_nodes"]] == [installs]
+
+
 async def test_pacemaker_is_disabled_at_boot_if_peers_start_it_manually(cluster: Growing) -> None:
     for peer in cluster.peers:
         (await peer.run("systemctl disable pacemaker")).expect()

@@ -18,6 +18,7 @@ from corotui.diagnosis.resets.sbd import Sbd
 from corotui.engine.nodes.fence_secrets import is_secret_path
 from corotui.engine.nodes.node_plan import STARTS
 from corotui.engine.predict.inputs import PlanInputs, choose_service_actions
+from corotui.setup.prerequisites.corosync import has_pacemaker
 from corotui.setup.prerequisites.fence_agents import install_fence_agent
 from corotui.setup.prerequisites.packages import install_packages, install_service
 from corotui.stack.pacemaker.fence_edit import default_device_name
@@ -159,7 +160,11 @@ class Newcomer:
     @property
     def has_pacemaker(self) -> bool:
         """True if Pacemaker is installed, or will be before the rollout because cluster.toml asks for it."""
-        return "pacemakerd" in self.inventory.programs or self.peers.inputs.cluster.install.pacemaker
+        if self.peers.inputs.cluster.install.pacemaker:
+            return True
+        facts = self.peers.inputs.facts[self.name]
+        is_incomplete = "pacemakerd" in facts.commands and not has_pacemaker(facts)
+        return "pacemakerd" in self.inventory.programs and not is_incomplete
 
     @cached_property
     def gets_pacemaker(self) -> bool:
