@@ -199,6 +199,7 @@ def test_infinite_fail_count_is_shown_as_a_failure_without_a_number() -> None:
     assert render_cell(GridCell(fail_count=3)).plain.endswith("failed 3×")
     assert render_cell(GridCell(fail_count=1_000_001)).plain.endswith("failed")
     assert render_cell(GridCell(InstanceState.STARTED, fail_count=1_000_000)).plain.endswith("(had failed)")
+    assert render_cell(GridCell(InstanceState.FAILED, fail_count=1_000_000)).plain.endswith(" failed")
 
 
 async def test_digits_open_the_tabs_in_their_order() -> None:

@@ -133,7 +133,7 @@ def plan_cleanup(request: CleanupRequest, sample: Sample) -> ActionPlan:
     scenario = Scenario(
         cleans_up=resources, cleanup_node=node, cleans_up_all=selected is None, removes_constraints=constraints
     )
-    warnings += _retry_warnings(resources, sample.state)
+    warnings += _retry_warnings(resources, sample)
     what = f"Clear {failures}."
     if constraints:
         what = f"Remove the constraint {format_list(constraints)} of a failed move. {what}"
@@ -161,12 +161,13 @@ def _failed_instances(sample: Sample) -> set[tuple[str, str]]:
     return failed
 
 
-def _retry_warnings(names: Sequence[str], state: Pacemaker) -> Iterator[str]:
-    blocked = [resource.name for resource in state.resources if resource.name in names and resource.blocked]
+def _retry_warnings(names: Sequence[str], sample: Sample) -> Iterator[str]:
+    blocked = [resource.name for resource in sample.state.resources if resource.name in names and resource.blocked]
     if blocked:
+        result = "can get the node fenced" if sample.cib.config.is_fencing_enabled else "blocks the resource again"
         yield (
             f"A failure has blocked {format_list(blocked, most=MAX_NAMES)}. Pacemaker will probe again, and the "
-            "prediction assumes that nothing is left running. A stop that fails again can get the node fenced."
+            f"prediction assumes that nothing is left running. A stop that fails again {result}."
         )
 
 

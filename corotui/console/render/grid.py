@@ -147,7 +147,7 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
     failures = EMPTY_LINE
     if 0 < cell.fail_count < INFINITY:
         failures = StyledLine((f" {cell.fail_count}×", "needs" if cell.is_active else "broken"))
-    elif cell.fail_count and cell.is_active:  # one failed start or stop sets the count to INFINITY
+    elif cell.fail_count and glyph != "failed":  # one failed start or stop sets the count to INFINITY
         failures = StyledLine((" (had failed)", "needs"))
     forms = [StyledLine(line, score, failures), StyledLine(line, failures)]
     if cell.sequence_number is not None:
