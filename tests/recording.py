@@ -19,6 +19,7 @@ from pathlib import Path
 
 from corotui import practice
 from corotui.diagnosis.log_context.focus import LEAD
+from tests.screenshots import HISTORY
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.console_driver import PROMPT
 from tests.support.nodes.key_rotation import add_orders, rotate_keys
@@ -34,7 +35,6 @@ TIMEOUT = 120.0  # seconds to wait for a screen
 PAUSE = 0.6  # seconds without output after which the screen counts as stable
 SHOWN = {"healthy": 2.5, "fault": 2.5, "cause": 6.0, "plan": 5.0, "fixed": 4.0, "unknown": 7.0, "logs": 7.0}
 """The seconds for which the film shows each picture."""
-HISTORY = 300.0  # seconds that the timeline shows
 
 
 class Recorder:

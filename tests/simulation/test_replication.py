@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from corotui.directory import approvals
 from tests.support.simulation.driver import Driver, Start
 
 pytestmark = pytest.mark.root
@@ -94,6 +95,21 @@ def test_readiness_command_is_shown_and_must_pass(driver: Driver, line: str) -> 
     assert_refused(driver, line)
 
 
+@pytest.mark.parametrize("line", [*TAKEOVERS, "reboot node1 --run update"])
+def test_dry_run_runs_no_command_of_the_operator(driver: Driver, monkeypatch, line: str) -> None:
+    run = AsyncMock(return_value="")
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", run)
+    configure(driver, 'ready = "touch /etc/ran"\nprobe_command = "true"')
+    boots = driver.boots
+    assert "checked" in effects(driver, line)
+    assert (run.called, driver.calls, driver.boots) == (False, [], boots)
+    assert {(node.read("/etc/ran"), node.command_ends_at) for node in driver.cluster.nodes.values()} == {(None, None)}
+    driver.accept("standby node1")
+    assert driver.cluster.nodes["node2"].read("/etc/ran") == b"", (
+        "a change runs the command, so this test would notice it"
+    )
+
+
 def test_readiness_command_stands_in_for_an_unknown_state_but_not_for_a_fault(driver: Driver) -> None:
     configure(driver, 'ready = "true"')
     disconnect(driver)
@@ -150,3 +166,10 @@ def test_recovery_of_a_reboot_risks_only_the_accepted_data(driver: Driver, is_ac
     driver.break_query("replication")
     driver.accept("recover", code=0 if is_accepted else 1)
     assert ("node1" in driver.cluster.hosts("db")) != is_accepted
+
+
+@pytest.mark.parametrize("line", ["move db", "restart node3", "reboot node1", "failover-test --case switchover"])
+def test_failing_check_of_a_service_blocks_no_change(driver: Driver, line: str) -> None:
+    configure(driver, 'check = "false"')
+    approvals.approve(driver.directory.path, "db", "false")
+    driver.accept(line)

@@ -25,7 +25,12 @@ STICKY = f"<rsc_defaults>{pairs('meta_attributes', {'resource-stickiness': 200})
 
 
 async def plan_of(tools: Tools, text: str, request: ActionRequest, transitions: int = 1) -> ActionPlan:
-    cluster = await tools.load(tools.started(text, transitions))
+    return await plan_for_cib(tools, tools.started(text, transitions), request)
+
+
+async def plan_for_cib(tools: Tools, text: str, request: ActionRequest) -> ActionPlan:
+    """Return the plan for a CIB as it is, before Pacemaker's next transition."""
+    cluster = await tools.load(text)
     sample = Sample(cluster.state, cluster.cib, {"first": "node1"})
     forecast = await forecast_action(request, sample, partial(simulate, local_shell()))
     if not forecast.plan.steps:

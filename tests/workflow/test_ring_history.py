@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -161,6 +162,24 @@ async def test_watch_starts_with_recent_history(workflow: Workflow) -> None:
     async with watching(workflow):
         await until(workflow, lambda state: state.ring)
     assert [event.text for event in workflow.state.ring_events] == ["2 hours ago", "1 hours ago"]
+
+
+async def test_events_from_before_the_watch_are_shown_but_do_not_reach_the_hooks(
+    workflow: Workflow, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now = time.time()
+    stored, missed = legacy_event(now - 600, "node2 left"), legacy_event(now - 30, "node3 left")
+    with RingHistory(workflow.directory) as history:
+        history.write(HistoryEntry(Watched(now - 900, now - 60, now - 60), events=(stored,)))
+    monkeypatch.setattr(ring, "fill_last_gap", AsyncMock(return_value=(missed,)))
+    for_hooks = []
+    async with asyncio.timeout(30), aclosing(workflow.ring.changes(0.05, record=True)) as changes:
+        async for change in changes:
+            if isinstance(change, RingEvent):
+                for_hooks.append(change.text)
+            if missed in workflow.state.ring_events:
+                break
+    assert {stored.text, missed.text}.isdisjoint(for_hooks)
 
 
 AT = 1_797_717_000.0

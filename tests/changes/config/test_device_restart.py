@@ -31,3 +31,14 @@ def test_restart_of_the_device_is_refused_only_while_its_vote_is_needed(
     inputs = inputs_of(set_option(parse(PAIR), key, "5000").document.data, nodes)
     refusals = find_device_refusals(inputs, make_plan(inputs))
     assert [(refusal.code, refusal.override) for refusal in refusals] == expected
+
+
+@pytest.mark.parametrize(("needs_restart", "expected"), [(True, [("qdevice-rolling-restart", None)]), (False, [])])
+def test_setting_that_qnetd_compares_does_not_change_in_a_rolling_restart(needs_restart: bool, expected: list) -> None:
+    nodes = {name: on_node(name, PAIR, PAIR, (1, 2), device_votes=1) for name in ("node1", "node2")}
+    document = set_option(parse(PAIR), "quorum.device.net.tie_breaker", "highest").document
+    if needs_restart:
+        document = set_option(document, "system.priority", "max").document
+    inputs = inputs_of(document.data, nodes)
+    refusals = find_device_refusals(inputs, make_plan(inputs))
+    assert [(refusal.code, refusal.override) for refusal in refusals] == expected

@@ -20,7 +20,7 @@ from corotui.engine.approve.approval import required_flags
 from corotui.errors import UsageError
 from corotui.stack.pacemaker.cib_history import NodeAttribute
 from corotui.stack.pacemaker.moves import MOVE_LIFETIME, MoveConstraint
-from tests.support.action_plans import STICKY, plan_of
+from tests.support.action_plans import STICKY, plan_for_cib, plan_of
 from tests.support.cibs import (
     PAF,
     PAF_CONSTRAINTS,
@@ -132,6 +132,20 @@ async def test_impossible_move_is_refused_without_an_override(tools: Tools, code
     assert (codes(plan), required_flags(plan), plan.steps) == ([code], (), ())
 
 
+async def test_service_that_is_starting_is_not_moved(tools: Tools) -> None:
+    start = ".//lrm_resource[@id='db']/*[@operation='start']"
+    text = edited(tools.started(on_node1()), start, op_status=-1, rc_code=193, call_id=-1)
+    plan = await plan_for_cib(tools, text, MoveRequest("db", "node2"))
+    assert (codes(plan), required_flags(plan), plan.steps) == (["service-busy"], (), ())
+
+
+async def test_standby_after_a_failure_is_not_ended_by_the_attribute(tools: Tools) -> None:
+    monitor = f"<operations>{element('op', name='monitor', interval='10s', on_fail='standby')}</operations>"
+    text = with_result(tools.started(on_node1(primitive("db", inner=monitor))), "db", "node1", "monitor", 7)
+    plan = await plan_of(tools, text, StandbyRequest(("node1",), is_on=False))
+    assert (codes(plan), required_flags(plan), plan.steps) == (["standby-after-failure"], (), ())
+
+
 async def test_standby_of_the_only_possible_primary_is_a_lasting_outage(tools: Tools) -> None:
     plan = await plan_of(tools, paf(1001, -1000, -1000), StandbyRequest(("first",)))
     assert (plan.impact.down_services, required_flags(plan)) == (("db",), (PACEMAKER,))
@@ -181,6 +195,16 @@ async def test_cleanup_shows_the_return_to_the_selected_node(
     failed = FAILED_ON_NODE2 | {"node3": {"fail-count-db#monitor_10000": 1}}
     plan = await plan_of(tools, cib(DB, prefer("db", "node2"), attributes=failed), request_)
     assert (len(plan.commands), bool(plan.impact.actions), bool(required_flags(plan))) == (1, moves, moves)
+
+
+@pytest.mark.parametrize("is_fencing_on", [True, False])
+async def test_cleanup_of_a_blocked_resource_warns_of_a_fencing_only_if_that_is_on(
+    tools: Tools, is_fencing_on: bool
+) -> None:
+    stop = f"<operations>{element('op', name='stop', interval='0', on_fail='block')}</operations>"
+    text = on_node1(primitive("db", inner=stop), options={"stonith-enabled": str(is_fencing_on).lower()})
+    plan = await plan_of(tools, with_result(tools.started(text), "db", "node1", "stop", 1), CleanupRequest("db"))
+    assert ["fenced" in warning for warning in plan.warnings] == [is_fencing_on]
 
 
 async def test_cleanup_without_matching_failures_is_empty(tools: Tools) -> None:
