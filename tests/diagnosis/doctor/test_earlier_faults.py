@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
+from corotui.cluster.gaps import QueryGap, Topic
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
+from corotui.diagnosis.doctor.checks import general_checks
 from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
 from corotui.diagnosis.doctor.checks.latency import latency_high
 from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
@@ -154,3 +157,15 @@ async def test_pings_that_a_lost_carrier_has_dropped_are_no_packet_loss(nodes, c
         facts = replace(node.facts, interfaces=interfaces) if node.name == "node2" else node.facts
         sampled.append(replace(node, facts=facts, counters=before, counters_later=after))
     assert [finding.code for finding in packets_lost(replace(context, nodes=tuple(sampled)))] == codes
+
+
+@pytest.mark.parametrize(("unread", "is_reported"), [((), True), (("node2",), False)])
+async def test_cluster_whose_conf_is_unread_is_not_taken_for_a_new_one(nodes, unread: tuple, is_reported: bool) -> None:
+    context = await context_of(nodes)
+    changed = []
+    for node in context.nodes:
+        gaps = (QueryGap(node.name, Topic.CONF, Mock()),) if node.name in unread else ()
+        facts = replace(node.facts, corosync=replace(node.facts.corosync, conf=None), gaps=gaps)
+        changed.append(replace(node, facts=replace(facts, pacemaker_running=True, stored_resources=("db",))))
+    codes = {finding.code for finding in general_checks.check(replace(context, nodes=tuple(changed)))}
+    assert ("pacemaker-old-resources" in codes) is is_reported
