@@ -14,7 +14,7 @@ from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes, render_stability
 from corotui.console.render.ring import render_membership, render_quorum_services
-from corotui.monitor.health import cluster_health
+from corotui.monitor.health import HealthState, cluster_health
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, make_overview
@@ -49,8 +49,8 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Seq
 
 
 def _headline(ring: Ring, overview: Overview) -> str:
-    """The lines about the last hour follow, so an instability is repeated only if it is the only trouble."""
-    if len(overview.troubles) > 1:
+    """The lines about the last hour follow, so an instability is repeated only if the cluster would seem healthy."""
+    if len(overview.troubles) > 1 and cluster_health(ring).state is not HealthState.HEALTHY:
         ring = replace(ring, stability=None)
     return ring_summary(ring)
 

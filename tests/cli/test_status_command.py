@@ -18,10 +18,16 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ErrorReason, NodeView, Ring
 from corotui.monitor.node_report import ERROR_TEXTS
+from corotui.monitor.overview.model import make_overview
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.status import Failure
+from tests.support import overviews
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.ring_outputs import node_view
+from tests.support.stability import with_past
+from tests.support.states import NOW
 
 EXPECTED = ("node1", "node2", "node3")
 
@@ -183,3 +189,13 @@ def test_status_all_continues_after_an_invalid_cluster_toml(clusters: Path, run:
 
 def test_status_all_without_clusters_suggests_the_new_command(tmp_path: Path, run: CommandLine) -> None:
     assert "corotui new" in run("status", "--all", tmp_path).err
+
+
+def test_note_does_not_hide_that_the_cluster_is_unstable(capsys: pytest.CaptureFixture[str]) -> None:
+    stops = [Disturbance(DisturbanceKind.ABSENCE, NOW - age, 3, ("node2",), is_planned=True) for age in (40, 25, 10)]
+    ring = with_past(overviews.database().ring, NOW, *stops)
+    failure = Failure("pgsql", "node1", "monitor", "")
+    ring = replace(ring, pacemaker=replace(ring.pacemaker, failures=(failure,)))
+    assert len(make_overview(ring).troubles) == 2
+    print_ring(Output(json=False), "db", ring, now=NOW)
+    assert capsys.readouterr().out.startswith("db: unstable (")
