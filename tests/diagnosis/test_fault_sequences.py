@@ -15,8 +15,6 @@ from tests.support.sequences.recordings import ALONE, RECORDINGS, RecordedSequen
 from tests.support.sequences.scenarios import LENGTH, cluster_of, sequence_of
 
 SEED = 2
-_OLD_CAUSE = "the header keeps the cause of a loop that has ended, because the same node has a new symptom"
-KNOWN_MISSES = {(19, Property.AS_ALONE): _OLD_CAUSE, (19, Property.AGREE): _OLD_CAUSE}
 
 
 @cache
@@ -34,14 +32,9 @@ def grades() -> list[StepGrade]:
     return grade(recorded(), alone())
 
 
-def _case(number: int, name: Property) -> object:
-    reason = KNOWN_MISSES.get((number, name))
-    marks = [pytest.mark.xfail(strict=True, raises=AssertionError, reason=reason)] if reason else []
-    return pytest.param(number, name, marks=marks, id=f"{number}-{name.name.lower()}")
-
-
 @pytest.mark.slow
-@pytest.mark.parametrize(("number", "name"), [_case(step + 1, name) for step in range(LENGTH) for name in Property])
+@pytest.mark.parametrize("name", Property)
+@pytest.mark.parametrize("number", range(1, LENGTH + 1))
 def test_fault_in_recorded_sequence_has_property(number: int, name: Property) -> None:
     assert grades()[number - 1].misses[name] == []
 

@@ -83,8 +83,13 @@ def _loop(times: Sequence[float], nodes: Sequence[str], lines: Sequence[LogEvent
 def merge_loops(index: EventIndex, incidents: Sequence[Incident]) -> list[Incident]:
     """Return the incidents, which are in time order, with the rounds of each loop as one."""
     by_fault: dict[Hashable, list[Incident]] = defaultdict(list)
+    last_stops: dict[str, Incident] = {}
     for incident in incidents:
-        by_fault[_fault(incident) or id(incident)].append(incident)
+        earlier = last_stops.get(incident.trigger.node)
+        model = earlier if earlier is not None and _may_begin_like(index, incident, earlier) else incident
+        by_fault[_fault(model) or id(incident)].append(incident)
+        if incident.trigger.kind is TriggerKind.ADMINISTRATOR:
+            last_stops[incident.trigger.node] = incident
     starts = [incident.start for incident in incidents if not _is_failback(incident)]
     others = sorted((*starts, *map(TIME, index.find((LogKind.COROTUI_FIX,)))))
     cleanups: dict[str, list[float]] = defaultdict(list)  # a cleanup makes Pacemaker probe the resource
@@ -99,6 +104,17 @@ def merge_loops(index: EventIndex, incidents: Sequence[Incident]) -> list[Incide
             else:
                 merged += [rounds[0], *(_without_repairs(later, rounds[0]) for later in rounds[1:])]
     return sorted(merged, key=lambda incident: incident.start)
+
+
+def _may_begin_like(index: EventIndex, incident: Incident, earlier: Incident) -> bool:
+    """True for a stop of Pacemaker that is too new to show whether corosync follows, as it did in the earlier stop."""
+    trigger = incident.trigger
+    span = index.span(trigger.node)
+    if span is None or trigger.kind is not earlier.trigger.kind or _fault(incident) is None:
+        return False
+    if (trigger.subject, earlier.trigger.subject) != ("pacemaker", "corosync"):
+        return False
+    return span[1] - incident.start < earlier.end - earlier.start
 
 
 def _fault(incident: Incident) -> Hashable | None:

@@ -164,3 +164,11 @@ def test_loop_names_the_operation_that_fails_in_its_retries() -> None:
     assert (incident.trigger.action, incident.loop.count) == ("monitor", 4)
     assert "promote" in loop_text(incident.loop)
     assert "promote" not in loop_text(only_incident(repeated(FAILED_PROMOTION, (0, 5, 10))).loop)
+
+
+@pytest.mark.parametrize(("began", "seen", "expected"), [(90, 0.5, [4]), (90, 20, [3, 1]), (400, 0.5, [3, 1])])
+def test_stop_of_pacemaker_that_begins_the_next_restart_is_a_round(began: int, seen: float, expected: list) -> None:
+    stop = "0 b systemd Stopping pacemaker.service - Pacemaker High Availability Cluster Manager..."
+    restart = f"{stop}\n{shifted(RESTART, 1)}"
+    last_line = f"{began + seen} abc sshd Accepted publickey for root"
+    assert counts(repeated(restart, (0, 30, 60)), shifted(stop, began), last_line) == expected

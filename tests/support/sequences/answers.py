@@ -82,6 +82,8 @@ class Answers:
     advice: Advice
     effects: tuple[Cause, ...]
     """The findings that the doctor has linked to a problem."""
+    warnings: tuple[Cause, ...]
+    """The warnings that the doctor lists after its problems."""
     incidents: tuple[Incident, ...]
     unrecorded: tuple[str, ...]
 
@@ -98,6 +100,7 @@ def answers_of(snapshot: Snapshot) -> Answers:
         _view(doctor.document, [_cause(finding) for finding in findings if finding["role"] == "problem"]),
         _advice(doctor.document["next_step"]),
         tuple(_cause(finding) for finding in findings if finding["caused_by"]),
+        tuple(_cause(item) for item in findings if (item["role"], item["severity"]) == ("risk", "warning")),
         incidents_of(snapshot),
         (*status.unrecorded, *doctor.unrecorded),
     )

@@ -243,8 +243,11 @@ class _Moment:
         return is_observed(finding, snapshot.before) or is_observed(finding, snapshot.after)
 
     def _missing_problems(self) -> Iterator[str]:
-        """Silence is not a vaguer answer."""
+        """Silence is not a vaguer answer. Of two faults, a flapping link comes second, as a warning."""
         for recorded in self._lasting:
+            flaps = [cause for cause in self.answers.warnings if cause.code == "link-flaps"]
+            if len(self._lasting) > 1 and any(self._names(cause, recorded) for cause in flaps):
+                continue
             causes = [cause for cause in self.answers.doctor.causes if cause.code not in _OF_LOAD]
             causes = [cause for cause in causes if _is_on_victim(cause, recorded)]
             if not any(self._names(cause, recorded) or self._is_vaguer(cause) for cause in causes):
