@@ -66,6 +66,17 @@ def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tupl
     return tuple(replace(key, own_key=chosen.get(key.key, "")) for key in keys)
 
 
+def changed_keys(chosen: Mapping[str, str]) -> dict[str, str]:
+    """Return what a sentence names in place of each default key that keys.toml has moved or taken for another action.
+
+    An action without a key is still in the list of actions.
+    """
+    changed = {}
+    for default, own in (dict.fromkeys(chosen.values(), NO_KEY) | dict(chosen)).items():
+        changed[display_key(default, ascii=True)] = ". (actions)" if own == NO_KEY else display_key(own, ascii=True)
+    return changed
+
+
 def default_key(pressed: str, chosen: Mapping[str, str]) -> str:
     """Return the default key that corresponds to a pressed key.
 

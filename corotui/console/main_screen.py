@@ -24,7 +24,7 @@ from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS, key_table
-from corotui.console.keys import KeyBinding, KeyScope, default_key, with_own_keys
+from corotui.console.keys import KeyBinding, KeyScope, changed_keys, default_key, with_own_keys
 from corotui.console.navigation import (
     OVERVIEW,
     SETUP_STEPS,
@@ -351,6 +351,7 @@ class MainScreen(ConsolePart, Screen[None]):
         style_context = self.style_context
         chosen = self._chosen_global_keys
         style_context.screens = screens_by_command(self._wanted, chosen, self._chosen_pane_keys.get("r", "r"))
+        style_context.changed_keys = changed_keys({**chosen, **self._chosen_pane_keys})
         context = style_context.render_context(self.app.size.width)
         has_fencing = Step.FENCING in state.setup_steps
         tabs = render_tabs(

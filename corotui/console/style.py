@@ -153,10 +153,12 @@ class StyleContext:
     """The open cluster, for suggested commands."""
     screens: Mapping[str, Screen] = field(default_factory=dict)
     """The screens that take the place of suggested commands."""
+    changed_keys: Mapping[str, str] = field(default_factory=dict)
 
     def render_context(self, width: int) -> RenderContext:
         """Return a context for rendering lines of `width` cells."""
-        return RenderContext(max(1, width), self.now(), replace(self.target, screens=self.screens))
+        target = replace(self.target, screens=self.screens)
+        return RenderContext(max(1, width), self.now(), target, changed_keys=self.changed_keys)
 
     def to_strip(
         self, line: StyledLine, width: int, *, first: Piece | None = None, background: Style | None = None

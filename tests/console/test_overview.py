@@ -23,10 +23,12 @@ from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.directory.directory import Directory
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.monitor.health import Health, HealthKind, HealthProblem
+from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
+from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection
@@ -36,6 +38,7 @@ from corotui.workflow.state import Step
 from tests.support import console_states, fencing_states, overviews
 from tests.support.open_console import Console, console
 from tests.support.overviews import DB, NODES, POWER
+from tests.support.stability import with_past
 from tests.support.states import NOW
 
 TO_SERVICE = ("down", "down", "down")
@@ -185,6 +188,16 @@ def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Pat
     assert default_key("m", keymap.global_keys["ring"]) == "l"
 
 
+@pytest.mark.parametrize(
+    ("entry", "key"), [('standby = "H"', ". (actions)"), ('service-check = "F2"', "F2"), ('standby = "F2"', "H")]
+)
+async def test_hint_does_not_name_a_key_that_keys_toml_gives_to_another_action(tmp_path: Path, entry, key) -> None:
+    file = tmp_path / "keys.toml"
+    file.write_text(f"[ring]\n{entry}\n")
+    async with console(overviews.database(), keymap=read_keymap(file)) as ui:
+        assert f"tested. {key} adds a check" in " ".join(ui.text.split())
+
+
 async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
     async with console(overviews.database()) as ui:
         await ui.press("2")
@@ -281,6 +294,23 @@ async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
     async with console(state) as ui:
         assert "All links to node2 are down" in ui.text
         assert state.diagnosis.guidance.title not in " ".join(ui.text.split())
+
+
+async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() -> None:
+    state = overviews.with_services(replace(DB, managed=False), POWER, maintenance=True)
+    impact = describe_impact(state.ring, cluster_health(state.ring), has_pacemaker=True, has_outage=False)
+    async with console(state) as ui:
+        assert "does not monitor pgsql" in impact
+        assert impact in " ".join(ui.text.split())
+
+
+@pytest.mark.parametrize("is_planned", [False, True])
+@pytest.mark.parametrize("cause", [KnownCause.CRASH, KnownCause.FENCING])
+async def test_healthy_overview_mentions_a_node_that_was_lost_lately(cause: KnownCause, is_planned: bool) -> None:
+    absence = Disturbance(DisturbanceKind.ABSENCE, NOW - 40, 20, ("node3",), is_planned=is_planned, explained_by=cause)
+    state = overviews.database()
+    async with console(replace(state, ring=with_past(state.ring, NOW, absence))) as ui:
+        assert ("Press 4" in ui.text) is not is_planned
 
 
 async def test_wait_for_quorum_is_shown_once() -> None:

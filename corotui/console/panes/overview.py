@@ -47,6 +47,7 @@ from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.overview.model import Overview, Trouble
 from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.stability.text import recent_events
+from corotui.stack.logs.last_errors import without_decoration
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
@@ -134,7 +135,7 @@ class OverviewPane(ClusterPane):
         )
         problems += context.note(*describe_gaps(_current_gaps(state, ring))[:most])
         if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
-            problems += context.note("Press t to start corosync, or 6 to set up the cluster.")
+            problems += context.note(f"Press {context.key('t')} to start corosync, or 6 to set up the cluster.")
         is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
         nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)
         services = self._render_services(ring, self._without_explained_failures(overview), context)
@@ -167,7 +168,7 @@ class OverviewPane(ClusterPane):
         offers_fix = self._step is not None and not self.console.readonly
         watch = self._new_lines
         watch.update(diagnosis if diagnosis.problems else None, context.now)
-        quote = "".join(item.line.text for item in watch.lines)
+        quote = "".join(without_decoration(item.line.text) for item in watch.lines)
         count = 0 if watch.excerpt is None else len(watch.excerpt.lines)
         return render_diagnosis(
             diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy, new_line=quote, new_count=count

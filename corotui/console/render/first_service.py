@@ -27,7 +27,8 @@ def _render_step(state: WorkflowState, context: RenderContext) -> list[Row]:
     match service_stage(state, context.now):
         case ServiceStage.NO_FENCING:
             rows = context.text("press Enter to set up fencing.", first=step)
-            return rows + context.note("For a trial without valuable data, press Z to switch fencing off instead.")
+            trial = f"For a trial without valuable data, press {context.key('Z')} to switch fencing off instead."
+            return rows + context.note(trial)
         case ServiceStage.NO_ADDRESS:
             return context.text("press Enter to add a floating address.", first=step)
         case ServiceStage.IN_CLOUD:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import cached_property
 from itertools import starmap, zip_longest
 from typing import Literal
@@ -269,6 +269,12 @@ class RenderContext:
     """The cluster that suggested commands refer to."""
     shows_commands: bool = False
     """True if the operator has asked for the shell commands that corotui runs."""
+    changed_keys: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """What keys.toml has made of the screen's default keys."""
+
+    def key(self, default: str) -> str:
+        """Return the key that a sentence must name for the action with this default key."""
+        return self.changed_keys.get(default, default)
 
     @property
     def measure(self) -> int:

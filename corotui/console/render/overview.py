@@ -22,15 +22,16 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.health import HealthKind, flapping_now
+from corotui.monitor.health import HealthKind, cluster_health, flapping_now
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import Ring
+from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.services.coverage import describe_no_failure, describe_untested_clients
-from corotui.monitor.stability.text import describe_counts, describe_margin
+from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin
 from corotui.stack.pacemaker.status import PacemakerStatus
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
@@ -83,7 +84,9 @@ def render_problems(
     if causes:
         rows += causes
     elif findings := _render_findings(ring, context, most):
-        rows += findings + ([] if failover or is_busy else context.note(_advice(overview), first="  "))
+        if not (rows or is_busy):  # otherwise the services are stale or changing
+            rows += _render_impact(ring, context)
+        rows += findings + ([] if failover or is_busy else context.note(_advice(overview, context), first="  "))
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
@@ -94,12 +97,24 @@ def render_problems(
         rows += _render_no_failure(ring, context)
     if ring.stability is not None and ring.stability.is_unstable:
         rows += context.text(describe_counts(ring.stability), style="needs", first=mark("needs"))
+    elif ring.stability is not None and (departure := describe_last_departure(ring.stability)):
+        rows += context.note(f"{departure} Run `corotui why` for the details.", first="  ")
     return rows
 
 
-def _advice(overview: Overview) -> str:
+def _render_impact(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return the effect on clients of a problem that has no diagnosis. The header already names an outage."""
+    if not ring.services:
+        return []
+    health = cluster_health(ring)
+    has_outage = health.has(HealthKind.SERVICE_DOWN, HealthKind.NO_PRIMARY)
+    impact = describe_impact(ring, health, has_pacemaker=True, has_outage=has_outage)
+    return context.text(impact, style="strong", first="  ") if impact else []
+
+
+def _advice(overview: Overview, context: RenderContext) -> str:
     if overview.troubles and overview.troubles[0].kind is HealthKind.CHECK_NOT_APPROVED:
-        return "Select the service and press H to read and approve its check."
+        return f"Select the service and press {context.key('H')} to read and approve its check."
     return _ASK_DOCTOR
 
 
@@ -108,7 +123,7 @@ def _render_no_failure(ring: Ring, context: RenderContext) -> list[Row]:
     untested = describe_untested_clients(ring)
     if not untested:
         return context.text(describe_no_failure(ring), first=mark("done"))
-    key = " H adds a check." if ring.services else ""
+    key = f" {context.key('H')} adds a check." if ring.services else ""
     return context.text(f"{describe_no_failure(ring)} {untested}{key}", first=mark("up"))
 
 
@@ -184,12 +199,13 @@ def _render_step(diagnosis: Diagnosis, context: RenderContext, *, offers_fix: bo
     label = StyledLine(("  Next step: ", "accent"))
     if new_count and (guidance.remedy is None or guidance.remedy.needs_search):
         lines = format_count(new_count, "new log line")
-        return context.text(f"find the cause. Press o for {lines}, and ! for a shell.", first=label, indent=2)
+        keys = f"Press {context.key('o')} for {lines}, and {context.key('!')} for a shell."
+        return context.text(f"find the cause. {keys}", first=label, indent=2)
     key, purpose = "Run `corotui doctor`", "for the instructions"
     if guidance.finding is None:
         purpose = "for the evidence"
     elif offers_fix:
-        key, purpose = "Press f", "to see the plan"
+        key, purpose = f"Press {context.key('f')}", "to see the plan"
     if not guidance.title:
         return context.text(f"{key} {purpose}.", first="  ") if diagnosis.is_complete else []
     rows = context.text(f"{guidance.title}. {key} {purpose}.", first=label, indent=2)

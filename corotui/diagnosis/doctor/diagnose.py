@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.advise.client_impact import describe_impact, describe_tested_clients
 from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
 from corotui.diagnosis.doctor.advise.health import diagnosed_ring, with_outages
 from corotui.diagnosis.doctor.advise.next_step import guide
@@ -32,6 +31,7 @@ from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outsi
 from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
 from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.model import Ring
+from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
 
 if TYPE_CHECKING:
     from corotui.diagnosis.doctor.saved.case import SavedCase

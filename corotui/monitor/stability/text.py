@@ -104,6 +104,18 @@ def describe_counts(stability: Stability) -> str:
     return f"{period}: {', '.join(counts) or 'no unplanned disturbance'}.{limit}"
 
 
+def describe_last_departure(stability: Stability) -> str:
+    """Return a sentence about the hour's last unplanned fencing or crash of corosync, or "" if there was none."""
+    departures = [*stability.departures(KnownCause.CRASH), *stability.departures(KnownCause.FENCING)]
+    if not departures:
+        return ""
+    last = max(departures, key=lambda item: item.at)
+    minute = format_clock(last.at)[:5]  # the ring has noticed it some seconds later
+    if last.explained_by is KnownCause.CRASH:
+        return f"corosync crashed on {_nodes_of([last])} at {minute}."
+    return f"{_nodes_of([last])} was fenced at {minute}."
+
+
 def _requested_stops(stability: Stability) -> list[Disturbance]:
     """A node that is back before its fencing is confirmed stops itself. That is a part of the fencing."""
     losses = [item for item in stability.unplanned(DisturbanceKind.TOKEN_LOST) if item.explained_by in _OF_NODES]

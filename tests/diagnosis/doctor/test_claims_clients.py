@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from corotui.cli.diagnosis import diagnosis_exit_code
-from corotui.diagnosis.doctor.advise.client_impact import describe_impact, describe_tested_clients
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
 from corotui.monitor.health import Health, HealthKind, HealthProblem
 from corotui.monitor.model import ClientAttempt
+from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.probes import probe_findings
 from corotui.ssh.fanout import Shells

@@ -22,7 +22,6 @@ from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.cluster.model import ServiceChecks
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
-from corotui.diagnosis.doctor.advise.client_impact import describe_impact
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
@@ -34,6 +33,7 @@ from corotui.monitor.forced_quorum import quorum_commands
 from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
+from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.pacemaker_checks.codes import UNCLEAN
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
