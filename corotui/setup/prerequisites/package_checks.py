@@ -75,7 +75,7 @@ mkdir -p "$archives/partial" 2>&1 && chmod 755 "$archives" || exit {not_download
 set -- "$cache"/*.deb
 [ ! -e "$1" ] || {{ limit 30 ln -st "$archives" "$@" && [ -L "$archives/${{1##*/}}" ]; }} || exit {not_tested}
 get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
-offered() {{ trying limit 30 apt-cache policy pacemaker | sed -n 's/^ *Candidate:/corotui: pacemaker/p'; exit 0; }}
+offered() {{ output_of -v 30 apt-cache policy pacemaker | sed -n 's/^ *Candidate:/corotui: pacemaker/p'; exit 0; }}
 get -y --download-only install {words} >/dev/null && offered
 code=$?
 [ $code = 100 ] || no_answer $code
