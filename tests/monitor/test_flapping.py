@@ -6,7 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import Finding, Severity
+from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.health import HealthKind, HealthProblem
@@ -90,3 +92,10 @@ def test_node_that_keeps_being_restarted_is_a_symptom_while_it_is_a_member(ages:
     ring = with_past(RING, NOW, *stops)
     assert ring.stability.is_unstable is is_loop
     assert [symptom.node for symptom in symptoms_of(ring)] == ["node2"] * is_loop
+
+
+@pytest.mark.parametrize(("overdue_in", "left", "has_ended"), [(20, 50, True), (40, 50, False), (20, 15, False)])
+def test_loop_of_corosync_has_ended_if_its_node_has_not_left_in_time(overdue_in, left: int, has_ended: bool) -> None:
+    loop = Finding(Severity.ERROR, "restarts", "", "node2", disturbs=("node2",), overdue_in=overdue_in, basis=SEEN)
+    ring = with_past(RING, NOW, Disturbance(DisturbanceKind.ABSENCE, NOW - left, 3, ("node2",), is_planned=True))
+    assert Diagnosis(NOW - 30, frozenset(), (loop,)).is_overtaken(ring) is has_ended

@@ -14,7 +14,12 @@ from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_finished, has_same_symptoms
+from corotui.diagnosis.doctor.validity import (
+    has_loop_ended,
+    has_missed_restart,
+    has_pacemaker_finished,
+    has_same_symptoms,
+)
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
@@ -178,7 +183,8 @@ class Diagnosis:
     def is_overtaken(self, ring: Ring) -> bool:
         """True if a missing node has answered since, or if a loop or the awaited actions have ended."""
         is_wait_over = bool(self.guidance.awaited) and has_pacemaker_finished(self.evidence, ring)
-        return is_wait_over or has_loop_ended(self.findings, ring) or self.has_missed_node(ring)
+        is_loop_over = has_loop_ended(self.findings, ring) or has_missed_restart(self.findings, self.at, ring)
+        return is_wait_over or is_loop_over or self.has_missed_node(ring)
 
     def has_missed_node(self, ring: Ring) -> bool:
         """True if a node that the diagnosis could not reach has answered the monitor since."""

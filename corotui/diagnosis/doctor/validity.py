@@ -58,6 +58,20 @@ def has_loop_ended(findings: Sequence[Finding], ring: Ring) -> bool:
     return False
 
 
+def has_missed_restart(findings: Sequence[Finding], diagnosed_at: float, ring: Ring) -> bool:
+    """True if the next restart of corosync in a loop is overdue, because the monitor has not seen its node leave."""
+    stability = ring.stability
+    if stability is None:
+        return False
+    for finding in findings:
+        if finding.code != "restarts" or finding.node is None or finding.overdue_in is None:
+            continue
+        has_left = any(at > diagnosed_at for at in stability.departure_times(finding.node))
+        if not has_left and stability.until > diagnosed_at + finding.overdue_in:
+            return True
+    return False
+
+
 def has_pacemaker_finished(evidence: Sequence[NodeEvidence], ring: Ring) -> bool:
     """True if a diagnosis saw Pacemaker at work, and the monitor has since seen it idle."""
     queried = next((node for node in evidence if node.pacemaker is not None), None)

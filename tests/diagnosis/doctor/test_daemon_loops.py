@@ -100,3 +100,14 @@ async def test_job_that_precedes_only_one_stop_is_not_blamed() -> None:
 async def test_loop_says_when_its_next_round_is_overdue(ages: list[int], seconds: int) -> None:
     [finding] = loops(await assess(ages, lambda at: restart(at, status=KILLED)))
     assert finding.overdue_in == pytest.approx(seconds, abs=2)
+
+
+async def test_restarts_of_corosync_are_not_those_of_pacemaker_if_its_stops_take_unequal_times() -> None:
+    delays = iter((1, 9, 1, 9))
+
+    def lines_at(at: int) -> list[str]:
+        delay = next(delays)
+        stop, start = restart(at, "pacemaker")
+        return [stop, *restart(at + delay), start.replace(str(at + 1), str(at + delay + 2))]
+
+    assert [finding.code for finding in loops(await assess([75, 55, 35, 15], lines_at))] == ["restarts"]

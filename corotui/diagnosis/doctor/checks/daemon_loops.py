@@ -46,7 +46,7 @@ def daemon_loops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
 def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
     """Return the last ends of one kind, if there are at least two and the next one is not overdue."""
     series: list[DaemonEnd] = []
-    for end in reversed([end for end in node.runs.ends if end.daemon == daemon]):
+    for end in reversed(_own_ends(node, daemon)):
         if _is_failed_start(end):  # other checks find its reason
             break
         if series and (bool(end.status) != bool(series[0].status) or series[0].at - end.at > _allowed_pause(series)):
@@ -55,6 +55,15 @@ def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
     if len(series) < 2 or is_overdue([end.at for end in series], node.now):
         return []
     return series
+
+
+def _own_ends(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
+    """Return a daemon's ends. A stop of Pacemaker that only prepares one of corosync is not Pacemaker's own."""
+    ends = [end for end in node.runs.ends if end.daemon == daemon]
+    if daemon == "corosync":
+        return ends
+    requests = {_requested_at(node, end) for end in node.runs.ends if end.daemon == "corosync" and not end.status}
+    return [end for end in ends if end.status or end.at not in requests]
 
 
 def _allowed_pause(series: Sequence[DaemonEnd]) -> float:
@@ -112,7 +121,8 @@ def _stop_loop(node: NodeEvidence, ends: Sequence[DaemonEnd]) -> Finding | None:
     what = f"{name} keeps being restarted on {node.name} ({_how_often(ends)})"
     job = _common_job(node, ends[-_COMPARED:])
     if job is None:
-        if not _has_rhythm(ends):
+        requests = [replace(end, at=_requested_at(node, end)) for end in ends]
+        if not _has_rhythm(ends) and not _has_rhythm(requests):
             return None
         manual = (
             f"No unit or cron job started just before the stops. Look for a running script or a monitoring agent with "
