@@ -19,13 +19,12 @@ from pathlib import Path
 
 from corotui import practice
 from corotui.diagnosis.log_context.focus import LEAD
-from tests.screenshots import HISTORY
 from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.console_driver import PROMPT
 from tests.support.nodes.key_rotation import add_orders, rotate_keys
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.screen_emulator import Screen
-from tests.support.screen_film import render_film
+from tests.support.screen_film import HISTORY, render_film
 from tests.support.terminal import Terminal
 
 FOLDER = Path(__file__).parent.parent / "screenshots"

@@ -60,6 +60,7 @@ from tests.support.nodes.release_archives import local_mirror, rows_below_defaul
 from tests.support.nodes.ring_faults import RingFault
 from tests.support.nodes.ring_setup import inside
 from tests.support.nodes.served_workloads import FAULTS
+from tests.support.screen_film import HISTORY
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
@@ -72,7 +73,6 @@ NAME = "web"
 SIZE = (80, 24)
 WIDE = (160, 48)
 TIMEOUT = 900.0  # seconds to wait for a screen
-HISTORY = 300.0  # seconds that the timeline shows
 
 
 class Camera:

@@ -12,6 +12,7 @@ from itertools import groupby
 from corotui.console.style import DARK
 from tests.support.screen_emulator import Look
 
+HISTORY = 300.0  # seconds that the timeline of a picture shows
 _WIDTH = 8.4  # pixels of a cell
 _HEIGHT = 17
 _MARGIN = 10
