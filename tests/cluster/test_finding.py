@@ -65,7 +65,18 @@ def test_finding_json_contains_all_fields() -> None:
     assert document["remedies"][0]["commands"] == ["true"]
     assert document["remedies"][0]["risk"] == "node"
     assert document["ruled_out"] == ["key differs: same hash"]
-    of_assessment = {"about", "breaks", "links", "is_dormant", "at", "disturbs", "role", "cause", "effects"}
+    of_assessment = {
+        "about",
+        "breaks",
+        "links",
+        "is_dormant",
+        "at",
+        "disturbs",
+        "overdue_in",
+        "role",
+        "cause",
+        "effects",
+    }
     assert set(document) == set(Finding.__dataclass_fields__) - of_assessment | {"certain", "confirm"}
     effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()
     assert (effect["role"], effect["caused_by"]) == ("effect", {"code": "daemon-stopped", "node": "c", "place": ""})
