@@ -45,6 +45,13 @@ def test_recorded_test_passes_its_grade(name: str, number: int, criterion: Crite
 
 
 @pytest.mark.slow
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="why reports more downtime than the journals show")
+@pytest.mark.parametrize("number", [10, 21], ids=["split without fencing", "stop of all nodes"])
+def test_outage_of_a_resource_that_was_still_or_again_running_is_true(number: int) -> None:
+    assert recorded_grade("known/trixie-1", number)[Criterion.TRUE] == []
+
+
+@pytest.mark.slow
 def test_every_recorded_test_is_graded() -> None:
     assert {run.name: len(run.steps) - 1 for run in map(load_run, recordings.run_paths())} == LENGTHS
 
