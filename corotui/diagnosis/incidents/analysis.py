@@ -137,8 +137,8 @@ def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> In
     downtimes = (*quorum_downtimes(index, episode, draft.failures), *draft.downtimes)
     recoveries = [downtime.evidence[-1] for downtime in downtimes if downtime.end is not None and not downtime.resource]
     for downtime in draft.downtimes:
-        # A start that need not be the first one may be days later, and would stretch the incident.
-        until = draft.reacted if downtime.ending is DowntimeEnding.RECOVERED_BY else inf
+        # A start that need not be the first one, or the end of an old instance, may be days later.
+        until = draft.reacted if downtime.ending is DowntimeEnding.RECOVERED_BY else downtime.end or inf
         recoveries += [event for event in downtime.evidence if draft.start <= event.at <= until]
     timeline = build_timeline(index, episode, draft.trigger, events, recoveries=recoveries, earliest=draft.earliest)
     inquorate = [node for downtime in downtimes if downtime.kind is DowntimeKind.QUORUM for node in downtime.nodes]

@@ -13,6 +13,8 @@ _ROUNDING = 1.0  # seconds that a lower bound loses if the timestamps have no fr
 
 def downtime_text(downtime: Downtime) -> str:
     """Describe a downtime with its bounds, and with what the logs show about its end."""
+    if downtime.ran_until is not None:
+        return _overlap(downtime, downtime.ran_until)
     sentences = [_period(downtime)]
     if _begins_with_agent_error(downtime):
         sentences.append("That counts from an error of its monitor. If only the agent failed, it was down for less.")
@@ -20,6 +22,19 @@ def downtime_text(downtime: Downtime) -> str:
         sentences.append("Pacemaker could not recover it while it was unmanaged or in maintenance mode.")
     if downtime.may_be_clone:
         sentences.append("Without the scheduler's messages, corotui cannot tell whether it also ran on other nodes.")
+    return " ".join(sentences)
+
+
+def _overlap(downtime: Downtime, ran_until: float) -> str:
+    """Describe a resource that the lost node was still running when another node took it over."""
+    assert downtime.end is not None
+    old, new = downtime.nodes[-1], downtime.recovered_on
+    state = "promoted" if downtime.kind is DowntimeKind.PROMOTED_ROLE else "active"
+    period = f"for {format_seconds(ran_until - downtime.end)}, from {format_tenths(downtime.end)}"
+    sentences = [f"{downtime.resource} was {state} on both {old} and {new} {period}."]
+    if downtime.kind is DowntimeKind.PROMOTED_ROLE:
+        sentences.append("Both may have accepted writes.")
+    sentences.append(f"Before that, clients that could not reach {old} had no service for {_bounds(downtime)}.")
     return " ".join(sentences)
 
 

@@ -339,6 +339,8 @@ class Downtime(Statement):
     """True if the resource may have had further instances, so that only its downtime on `nodes` is known."""
     was_unmanaged: bool = False
     """True if maintenance mode kept Pacemaker from recovering the resource for a part of the time."""
+    ran_until: float | None = None
+    """When the lost node began to end its instance, if that was after `end`. The resource was then active twice."""
 
     @property
     def is_negative(self) -> bool:

@@ -45,9 +45,8 @@ def test_recorded_test_passes_its_grade(name: str, number: int, criterion: Crite
 
 
 @pytest.mark.slow
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="why reports more downtime than the journals show")
 @pytest.mark.parametrize("number", [10, 21], ids=["split without fencing", "stop of all nodes"])
-def test_outage_of_a_resource_that_was_still_or_again_running_is_true(number: int) -> None:
+def test_outage_is_true_beside_an_old_instance_or_a_slow_answer(number: int) -> None:
     assert recorded_grade("known/trixie-1", number)[Criterion.TRUE] == []
 
 
@@ -89,6 +88,7 @@ def test_killed_daemon_is_the_trigger_of_its_fencing() -> None:
         ("downtimes", {"kind": "resource", "resource": "rsc_node1"}),
         ("downtimes", {"kind": "quorum", "nodes": ["node1"]}),
         ("downtimes", {"at_least": 600.0}),
+        ("downtimes", {"ran_until": 2e9, "recovered_on": "node1"}),
         ("downtimes", {"ending": "ongoing", "end": None, "at_least": 600.0}),
     ],
 )

@@ -149,7 +149,12 @@ def _false_downtime(truth: Truth, downtime: Document, now: float) -> Iterator[st
     places = [[node] for node in downtime["nodes"]] if what == QUORUM else [[]]
     if downtime["may_be_clone"]:
         places = [downtime["nodes"]]
-    end = downtime["end"] or (now if downtime["ending"] == "ongoing" else start + downtime["at_least"])
+    end = downtime["end"] or start + downtime["at_least"]
+    if downtime["ending"] == "ongoing":
+        end = max(end, now)  # the nodes answer some seconds after the command has begun
+    if downtime["ran_until"] is not None:
+        yield from _false_overlap(truth, downtime, what)
+        places = [[downtime["recovered_on"]]]
     for nodes in places:
         working = truth.seconds_working(what, nodes, start, end)
         if downtime["ending"] == "ongoing" and truth.is_deleted(resource, now - _SLACK):
@@ -163,3 +168,11 @@ def _false_downtime(truth: Truth, downtime: Document, now: float) -> Iterator[st
         else:
             continue
         return
+
+
+def _false_overlap(truth: Truth, downtime: Document, what: str) -> Iterator[str]:
+    start, end = downtime["end"], downtime["ran_until"]
+    for node in (downtime["nodes"][-1], downtime["recovered_on"]):
+        working = truth.seconds_working(what, [node], start, end)
+        if working == 0 or working < end - start - _SLACK:
+            yield f"it did not run on {node}: {downtime['text']}"
