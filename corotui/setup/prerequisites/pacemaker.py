@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from corotui.cluster.basis import SEEN
+from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.finding import OLD_RESOURCES, RELEASES_DIFFER, Finding, Remedy, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.short_names import short_name
 from corotui.stack.facts.model import NodeFacts
@@ -22,10 +23,14 @@ def old_resources(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     nodes (Pacemaker Explained, "CIB Properties").
     """
     names = {short_name(name) for node, own in facts.items() for name in (node, own.hostname)}
+    unread = [node for node, own in facts.items() if not own.has_read(Topic.CONF)]
     for node, own in facts.items():
         if not own.stored_resources:
             continue
         resources = format_list(own.stored_resources, most=MAX_NAMES)
+        if unread:
+            yield _of_unknown_cluster(node, resources, format_list(unread, most=MAX_NAMES))
+            continue
         why = "The new cluster can take over that configuration, and start those resources."
         if strangers := [name for name in own.stored_nodes if short_name(name) not in names]:
             why += f" It would also try to fence {format_list(strangers, most=MAX_NAMES)}, if fencing is on."
@@ -38,6 +43,20 @@ def old_resources(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             remedies=(_set_aside(node, own),),
             basis=SEEN,
         )
+
+
+def _of_unknown_cluster(node: str, resources: str, unread: str) -> Finding:
+    """The nodes may be a working cluster, so the step must not remove anything."""
+    manual = f"Correct what keeps corotui from reading corosync.conf on {unread}. Then check again."
+    return Finding(
+        Severity.ERROR,
+        OLD_RESOURCES,
+        f"{node} has a Pacemaker configuration with {resources}, and corosync.conf on {unread} was not read.",
+        node=node,
+        why="If that configuration belongs to an earlier cluster, the new cluster can start its resources.",
+        remedies=(Remedy("make corosync.conf readable", node, manual=manual),),
+        basis=inferred(f"Run `crm_mon -1` on {node}. If it shows this cluster, keep the configuration."),
+    )
 
 
 def _set_aside(node: str, facts: NodeFacts) -> Remedy:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.gaps import QueryGap, Topic
 from corotui.cluster.model import Install, InstallMethod
 from corotui.setup.prerequisites import build_node
 from corotui.setup.prerequisites.checks import findings
@@ -339,6 +341,14 @@ def test_full_file_system_is_one_finding() -> None:
 def test_resources_of_an_earlier_cluster_stop_a_new_one(corosync, has_pacemaker, is_reported) -> None:
     used = node(corosync=corosync, stored_resources=("db",), stored_nodes=("old1",))
     assert ("pacemaker-old-resources" in codes(used, install=Install(pacemaker=has_pacemaker))) is is_reported
+
+
+def test_resources_of_nodes_whose_conf_is_unread_are_not_set_aside() -> None:
+    used = node(corosync=INSTALLED, stored_resources=("db",))
+    unread = replace(used, gaps=(QueryGap("node1", Topic.CONF, Mock()),))
+    certain, likely = (only("pacemaker-old-resources", own, install=Install(pacemaker=True)) for own in (used, unread))
+    assert (certain.basis.is_certain, likely.basis.is_certain, likely.severity) == (True, False, Severity.ERROR)
+    assert set(likely.remedies).isdisjoint(certain.remedies)
 
 
 def test_empty_dev_shm_of_a_container_is_too_small() -> None:

@@ -15,7 +15,6 @@ from corotui.cluster.finding import (
     Remedy,
     Severity,
 )
-from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -82,7 +81,6 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
     is_complete = len(facts) == len(context.nodes)
     ports = ring_ports(context.reference_summary) or (BASE_PORT,)
     link_addresses = {ip for node in context.nodes for ips in context.own_ips(node.name).values() for ip in ips}
-    may_be_formed = not all(own.has_read(Topic.CONF) for own in facts.values())
     for finding in (
         *prerequisites.findings(facts, context.cluster.install, ports),
         *network_findings(named, ring_addresses(conf), is_complete=is_complete, ip_version=ip_version),
@@ -90,7 +88,7 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
         node = context.node(finding.node) if finding.node else None
         if finding.severity.rank > Severity.WARNING.rank or finding.code in _EXCLUDED:
             continue
-        if finding.code == OLD_RESOURCES and may_be_formed:
+        if finding.code == OLD_RESOURCES and not finding.basis.is_certain:
             continue  # the resources may be those of this cluster
         if finding.code in _INTERFACES:
             # Only interfaces that carry a link matter. They are as serious as a missing address.
