@@ -81,6 +81,8 @@ RELEASES_DIFFER = "pacemaker-releases-differ"
 """Finding code for nodes whose releases of Pacemaker have different feature sets."""
 PACEMAKER_OBSTACLES = frozenset({OLD_RESOURCES, RELEASES_DIFFER})
 """These errors stop a set-up before it installs anything, unless the operator allows them."""
+RESTARTS = "restarts"
+"""Finding code for a corosync that keeps restarting."""
 RUNNING_CLUSTER = "running-cluster"
 """Code of the finding, and of the refusal, that a node is a member of another cluster."""
 SAMPLE_RUNNING = "corosync-sample-running"

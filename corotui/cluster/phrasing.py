@@ -106,6 +106,11 @@ def format_clock(timestamp: float) -> str:
     return time.strftime("%H:%M:%S", time.localtime(timestamp))
 
 
+def format_minute(timestamp: float) -> str:
+    """Format a Unix timestamp as "07:12", in the local time zone."""
+    return time.strftime("%H:%M", time.localtime(timestamp))
+
+
 def format_date(timestamp: float) -> str:
     """Format a Unix timestamp as "2026-12-19", in the local time zone."""
     return time.strftime("%Y-%m-%d", time.localtime(timestamp))

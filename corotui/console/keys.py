@@ -73,7 +73,7 @@ def changed_keys(chosen: Mapping[str, str]) -> dict[str, str]:
     """
     changed = {}
     for default, own in (dict.fromkeys(chosen.values(), NO_KEY) | dict(chosen)).items():
-        changed[display_key(default, ascii=True)] = ". (actions)" if own == NO_KEY else display_key(own, ascii=True)
+        changed[display_key(default, ascii=True)] = '"." (actions)' if own == NO_KEY else display_key(own, ascii=True)
     return changed
 
 

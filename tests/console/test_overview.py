@@ -189,7 +189,7 @@ def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Pat
 
 
 @pytest.mark.parametrize(
-    ("entry", "key"), [('standby = "H"', ". (actions)"), ('service-check = "F2"', "F2"), ('standby = "F2"', "H")]
+    ("entry", "key"), [('standby = "H"', '"." (actions)'), ('service-check = "F2"', "F2"), ('standby = "F2"', "H")]
 )
 async def test_hint_does_not_name_a_key_that_keys_toml_gives_to_another_action(tmp_path: Path, entry, key) -> None:
     file = tmp_path / "keys.toml"

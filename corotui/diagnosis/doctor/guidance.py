@@ -16,7 +16,6 @@ from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.validity import (
     has_loop_ended,
-    has_missed_restart,
     has_pacemaker_finished,
     has_same_symptoms,
 )
@@ -183,8 +182,7 @@ class Diagnosis:
     def is_overtaken(self, ring: Ring) -> bool:
         """True if a missing node has answered since, or if a loop or the awaited actions have ended."""
         is_wait_over = bool(self.guidance.awaited) and has_pacemaker_finished(self.evidence, ring)
-        is_loop_over = has_loop_ended(self.findings, ring) or has_missed_restart(self.findings, self.at, ring)
-        return is_wait_over or is_loop_over or self.has_missed_node(ring)
+        return is_wait_over or has_loop_ended(self.findings, self.at, ring) or self.has_missed_node(ring)
 
     def has_missed_node(self, ring: Ring) -> bool:
         """True if a node that the diagnosis could not reach has answered the monitor since."""

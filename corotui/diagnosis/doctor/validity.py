@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from corotui.cluster.finding import Finding
+from corotui.cluster.finding import RESTARTS, Finding
 from corotui.monitor.diagnosis_trigger import Symptoms
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.model import Ring
@@ -46,7 +46,12 @@ def loop_refresh(findings: Sequence[Finding]) -> float:
     return seconds
 
 
-def has_loop_ended(findings: Sequence[Finding], ring: Ring) -> bool:
+def has_loop_ended(findings: Sequence[Finding], diagnosed_at: float, ring: Ring) -> bool:
+    """True if the monitor sees that the loop of a resource or of corosync is over."""
+    return _has_recovered(findings, ring) or _has_missed_restart(findings, diagnosed_at, ring)
+
+
+def _has_recovered(findings: Sequence[Finding], ring: Ring) -> bool:
     """True if the monitor sees that a looping resource has recovered. Expired failures would hide a loop from it."""
     if ring.cib is None:
         return False
@@ -58,13 +63,13 @@ def has_loop_ended(findings: Sequence[Finding], ring: Ring) -> bool:
     return False
 
 
-def has_missed_restart(findings: Sequence[Finding], diagnosed_at: float, ring: Ring) -> bool:
+def _has_missed_restart(findings: Sequence[Finding], diagnosed_at: float, ring: Ring) -> bool:
     """True if the next restart of corosync in a loop is overdue, because the monitor has not seen its node leave."""
     stability = ring.stability
     if stability is None:
         return False
     for finding in findings:
-        if finding.code != "restarts" or finding.node is None or finding.overdue_in is None:
+        if finding.code != RESTARTS or finding.node is None or finding.overdue_in is None:
             continue
         has_left = any(at > diagnosed_at for at in stability.departure_times(finding.node))
         if not has_left and stability.until > diagnosed_at + finding.overdue_in:

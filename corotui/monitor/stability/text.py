@@ -6,7 +6,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_link, format_list
+from corotui.cluster.phrasing import (
+    format_age,
+    format_clock,
+    format_count,
+    format_duration,
+    format_link,
+    format_list,
+    format_minute,
+)
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
 from corotui.monitor.stability.flapping import common_ends
@@ -110,7 +118,7 @@ def describe_last_departure(stability: Stability) -> str:
     if not departures:
         return ""
     last = max(departures, key=lambda item: item.at)
-    minute = format_clock(last.at)[:5]  # the ring has noticed it some seconds later
+    minute = format_minute(last.at)  # the ring has noticed it some seconds later
     if last.explained_by is KnownCause.CRASH:
         return f"corosync crashed on {_nodes_of([last])} at {minute}."
     return f"{_nodes_of([last])} was fenced at {minute}."
@@ -173,7 +181,7 @@ def describe_margin(stability: Stability) -> str:
 def _describe_wait(wait: Disturbance, seconds: float | None, timeout: float | None) -> str:
     is_lost = wait.kind is DisturbanceKind.TOKEN_LOST
     limit = "the timeout" if timeout is None else f"the timeout of {format_timer(timeout)}"
-    when = f"at {format_clock(wait.at)[:5]} ({describe_cause(wait)})"
+    when = f"at {format_minute(wait.at)} ({describe_cause(wait)})"
     if not is_lost:
         return f"The token margin is thin: a wait of over {_format_wait(seconds or 0.0)} came close to {limit} {when}."
     if wait.seconds is None:

@@ -9,13 +9,12 @@ from typing import Final
 
 from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.extent import Extent, belongs_to, lasting, moment
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import RESTARTS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_list
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.assess.stored.for_incidents import failed_subjects
 from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
-from corotui.diagnosis.doctor.checks.quorum import RESTARTS
 from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
 from corotui.diagnosis.doctor.parts import COMING_AND_GOING, affected_nodes
 from corotui.diagnosis.incidents.change_text import error_text

@@ -9,10 +9,9 @@ from itertools import pairwise
 from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.extent import belongs_to, lasting, moment
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import RESTARTS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
-from corotui.diagnosis.doctor.checks.quorum import RESTARTS
 from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob

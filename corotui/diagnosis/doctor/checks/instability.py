@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
-from corotui.cluster.phrasing import format_clock, format_list
+from corotui.cluster.phrasing import format_clock, format_list, format_minute
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.checks.shared.traffic import are_disconnected
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links
@@ -103,9 +103,8 @@ def _evidence(failures: Sequence[Disturbance]) -> tuple[Evidence, ...]:
 
 
 def _investigation(at: float) -> Remedy:
-    clock = format_clock(at)
-    manual = f"Run `corotui doctor --at {clock[:5]}` to diagnose the cluster at that time."
-    return Remedy(f"investigate the failure at {clock}", manual=manual)
+    manual = f"Run `corotui doctor --at {format_minute(at)}` to diagnose the cluster at that time."
+    return Remedy(f"investigate the failure at {format_clock(at)}", manual=manual)
 
 
 def links_flap(context: DiagnosisContext) -> Iterator[Finding]:

@@ -11,6 +11,7 @@ from corotui.cluster.finding import (
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
     PEERS_NOT_CHECKED,
+    RESTARTS,
     SEPARATE_RINGS,
     SETTLING,
     SPLIT_BRAIN,
@@ -50,7 +51,6 @@ from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.messages import last_line, matches_entry
 
 _RESTART_WINDOW = 60.0  # seconds
-RESTARTS = "restarts"
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
