@@ -13,6 +13,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.text import describe_health
 
+NO_FAILURE = "corotui finds no failure"
 _JOINING = 45.0  # seconds from the start of Pacemaker until its node is online, which can include an election
 _OF_MEMBERSHIP = (
     *(HealthKind.SPLIT, HealthKind.NO_QUORUM, HealthKind.COROSYNC_STOPPED),
@@ -49,7 +50,10 @@ def present_of(ring: Ring | None, now: float) -> Present | None:
         failures = [problem for problem in health.problems if problem.kind is HealthKind.PACEMAKER_ERROR]
     problems = tuple(_problem(problem, ring, now) for problem in failures)
     is_complete = not health.has(HealthKind.UNKNOWN, HealthKind.NOT_READ) and not are_services_unread(ring)
-    return Present(now, health.state.value, describe_health(ring), problems, is_complete)
+    summary = describe_health(ring)
+    if health.state is HealthState.HEALTHY and not health.problems and ring.stability is None:
+        summary = NO_FAILURE  # `status` calls a cluster healthy only if its last hour was stable too
+    return Present(now, health.state.value, summary, problems, is_complete)
 
 
 def _is_failure(problem: HealthProblem, ring: Ring) -> bool:

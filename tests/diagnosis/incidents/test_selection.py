@@ -9,7 +9,7 @@ import pytest
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.listing import list_incidents
 from corotui.diagnosis.incidents.model import IncidentKind, IncidentReport, Loop
-from corotui.diagnosis.incidents.present_state import present_of
+from corotui.diagnosis.incidents.present_state import NO_FAILURE, present_of
 from corotui.diagnosis.incidents.selection import Question, SelectedBy, Selection, ended_at, select
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
@@ -91,6 +91,10 @@ def test_fault_without_an_incident_is_the_answer_unless_the_question_is_another(
 
 def test_member_without_ssh_is_no_failure() -> None:
     assert present_of(ring(without_ssh="node3"), NOW).problems == ()
+
+
+def test_cluster_whose_stability_was_not_read_is_not_called_healthy() -> None:
+    assert present_of(ring(), NOW).summary == NO_FAILURE != present_of(ring(stopped="node3"), NOW).summary
 
 
 def test_latest_failure_is_explained_if_nothing_is_wrong() -> None:
