@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import shutil
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose, wrap_prose
@@ -15,7 +16,7 @@ from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
 from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.listing import counts_text, list_incidents, row_headlines
-from corotui.diagnosis.incidents.model import Downtime, FenceOutcome, Fencing, Incident, IncidentReport
+from corotui.diagnosis.incidents.model import Downtime, FenceOutcome, Fencing, Incident, IncidentReport, Overlap
 from corotui.diagnosis.incidents.presentation import (
     LINK_FAILURES,
     ROLE_LABELS,
@@ -56,7 +57,8 @@ def short_answer(
         title = wrap_prose(_title(incident, selection), _width())
         room = free - len(title)
         wanted = max(room - len(listing(_WANTED_ROWS)), _USUAL_SUMMARY)
-        explanation = [*title, *_short_summary(incident, min(wanted, _MAX_SUMMARY, room - len(listing(_MIN_ROWS))))]
+        asked = _with_outages_first(incident, selection.question.resources or ())
+        explanation = [*title, *_short_summary(asked, min(wanted, _MAX_SUMMARY, room - len(listing(_MIN_ROWS))))]
     free -= len(explanation)
     most = len(selection.report.incidents) if lists_all else max(free, 1)
     while not lists_all and most > 1 and len(listing(most)) > free:
@@ -82,6 +84,12 @@ def _notes(selection: Selection) -> list[str]:
     return notes
 
 
+def _with_outages_first(incident: Incident, resources: Collection[str]) -> Incident:
+    """Put the outages of the requested service first, because a short answer may have room for only one."""
+    downtimes = sorted(incident.downtimes, key=lambda downtime: downtime.resource not in resources)
+    return incident if incident.loop else replace(incident, downtimes=tuple(downtimes))
+
+
 def _short_summary(incident: Incident, most: int) -> list[str]:
     """Drop the last sentences of the longest sections until the summary fits. The cause always stays."""
     sections = text.summary(incident)
@@ -98,8 +106,8 @@ def _short_summary(incident: Incident, most: int) -> list[str]:
 
 
 def _dispensable(sentences: Sequence[text.Sentence]) -> list[text.Sentence]:
-    """Return the sentences of a section, except the first outage and the last failed fencing of each node."""
-    if sentences and isinstance(sentences[0].source, Downtime):
+    """Return a section's sentences, except its first outage or overlap, and each node's last failed fencing."""
+    if sentences and isinstance(sentences[0].source, Downtime | Overlap):
         return list(sentences[1:])
     failures = {}
     for sentence in sentences:

@@ -42,6 +42,7 @@ from corotui.diagnosis.incidents.model import (
     TimelineEntry,
 )
 from corotui.diagnosis.incidents.outage_causes import assign_outages
+from corotui.diagnosis.incidents.overlaps import OverlapFinder, with_overlap
 from corotui.diagnosis.incidents.quorum_loss import quorum_downtimes
 from corotui.diagnosis.incidents.sides import find_sides
 from corotui.diagnosis.incidents.signals import Signal
@@ -85,10 +86,11 @@ def find_rounds(index: EventIndex, episodes: Sequence[Episode], changes: Sequenc
     drafts += [_interruption(index, group) for group in group_interruptions(index, unexplained)]
     _end_timelines(index, drafts)
     owners = {id(event): episode for episode in episodes for _, event in episode.signals}
+    finder = OverlapFinder(index)
     incidents = []
     for draft in drafts:
         events = [event for event in _events_of(index, draft) if owners.get(id(event), draft.episode) is draft.episode]
-        incident = _incident(index, draft, events)
+        incident = _incident(index, draft, events, finder)
         incidents.append(with_background(index, incident, changes, logged_errors(index, incident)))
     return sorted(incidents, key=lambda incident: incident.start)
 
@@ -132,19 +134,20 @@ def _lasted_until(incident: Incident) -> float:
     )
 
 
-def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> Incident:
+def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent], finder: OverlapFinder) -> Incident:
     episode = draft.episode
     downtimes = (*quorum_downtimes(index, episode, draft.failures), *draft.downtimes)
     recoveries = [downtime.evidence[-1] for downtime in downtimes if downtime.end is not None and not downtime.resource]
     for downtime in draft.downtimes:
-        # A start that need not be the first one, or the end of an old instance, may be days later.
-        until = draft.reacted if downtime.ending is DowntimeEnding.RECOVERED_BY else downtime.end or inf
+        # A start that need not be the first one may be days later, and would stretch the incident.
+        until = draft.reacted if downtime.ending is DowntimeEnding.RECOVERED_BY else inf
         recoveries += [event for event in downtime.evidence if draft.start <= event.at <= until]
     timeline = build_timeline(index, episode, draft.trigger, events, recoveries=recoveries, earliest=draft.earliest)
     inquorate = [node for downtime in downtimes if downtime.kind is DowntimeKind.QUORUM for node in downtime.nodes]
     sides = find_sides(index, episode)
     if sides[1:]:
         inquorate += [node for side in sides if not side.has_quorum for node in side.nodes]
+    overlaps = finder.overlaps(draft.failures, sides)
     kind, nodes = classify(index, draft, inquorate)
     incident = Incident(
         kind=kind,
@@ -154,7 +157,8 @@ def _incident(index: EventIndex, draft: Draft, events: Sequence[LogEvent]) -> In
         trigger=draft.trigger,
         timeline=timeline,
         fencings=tuple(draft.fencings),
-        downtimes=downtimes,
+        downtimes=tuple(with_overlap(downtime, overlaps) for downtime in downtimes),
+        overlaps=overlaps,
         decisions=find_decisions(index, draft.downtimes),
         sides=sides,
         loop=retry_loop(index, episode, draft.trigger),

@@ -17,7 +17,7 @@ from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, Incident
 from corotui.diagnosis.incidents.observation import observe_starts
 from corotui.diagnosis.incidents.outages import TrackedOutage
-from corotui.diagnosis.incidents.resources import ResourceType, reports_promoted
+from corotui.diagnosis.incidents.resources import ResourceType
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
@@ -58,9 +58,6 @@ def service_downtime(index: EventIndex, outage: TrackedOutage) -> Downtime | Non
         downtime = replace(downtime, silences=_until(silences, attempt.at))
         if downtime.kind is DowntimeKind.RESOURCE and _ran_there_too(index, outage, attempt.target, proven):
             downtime = replace(downtime, nodes=(attempt.target, outage.node))
-        if late := _late_end(index, outage):
-            *earlier, last = downtime.evidence
-            downtime = replace(downtime, ran_until=late.at, evidence=(*earlier, late, last))
     elif outage.proven == inf or _is_routine_stop(downtime, outage):
         return None
     elif attempt is not None and outage.recovery is not None:
@@ -80,24 +77,6 @@ def _ran_there_too(index: EventIndex, outage: TrackedOutage, node: str, proven: 
         if event.resource == outage.resource and (event.action == "start" or event.target == node):
             return event.action == "stop" and bool(event.ok)
     return False
-
-
-def _late_end(index: EventIndex, outage: TrackedOutage) -> LogEvent | None:
-    """Return the line with which a lost node began to end its instance, if the new instance was serving by then."""
-    if outage.node_failure is None or outage.proven < inf or outage.recovery is None:
-        return None
-    is_promotable = index.resource_types[outage.resource] is ResourceType.PROMOTABLE
-    boot = next(iter(index.reboots_between(outage.noticed, inf, outage.node)), None)
-    kinds = (LogKind.OPERATION_STARTED, LogKind.OPERATION_RESULT)
-    for event in index.find(kinds, outage.noticed, inf if boot is None else boot.at, outage.node):
-        if event.resource != outage.resource or event.target != outage.node:
-            continue
-        if event.action == ("demote" if is_promotable else "stop"):
-            return event if event.at > outage.recovery.at else None
-        is_serving = reports_promoted(event) if is_promotable else event.action in ("monitor", "probe")
-        if event.action != "notify" and not (event.ok and is_serving):
-            return None
-    return None
 
 
 def with_verified_removals(incident: Incident) -> Incident:

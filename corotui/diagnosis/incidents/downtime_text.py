@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_link, format_list
-from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures
+from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures, Overlap
 from corotui.diagnosis.incidents.resources import reports_not_running
 from corotui.diagnosis.incidents.time_text import format_seconds, format_tenths
 from corotui.stack.logs.kinds import LogKind
@@ -13,8 +13,8 @@ _ROUNDING = 1.0  # seconds that a lower bound loses if the timestamps have no fr
 
 def downtime_text(downtime: Downtime) -> str:
     """Describe a downtime with its bounds, and with what the logs show about its end."""
-    if downtime.ran_until is not None:
-        return _overlap(downtime, downtime.ran_until)
+    if downtime.kept_running:
+        return _of_isolated_node(downtime)
     sentences = [_period(downtime)]
     if _begins_with_agent_error(downtime):
         sentences.append("That counts from an error of its monitor. If only the agent failed, it was down for less.")
@@ -25,17 +25,20 @@ def downtime_text(downtime: Downtime) -> str:
     return " ".join(sentences)
 
 
-def _overlap(downtime: Downtime, ran_until: float) -> str:
-    """Describe a resource that the lost node was still running when another node took it over."""
+def _of_isolated_node(downtime: Downtime) -> str:
     assert downtime.end is not None
-    old, new = downtime.nodes[-1], downtime.recovered_on
-    state = "promoted" if downtime.kind is DowntimeKind.PROMOTED_ROLE else "active"
-    period = f"for {format_seconds(ran_until - downtime.end)}, from {format_tenths(downtime.end)}"
-    sentences = [f"{downtime.resource} was {state} on both {old} and {new} {period}."]
-    if downtime.kind is DowntimeKind.PROMOTED_ROLE:
-        sentences.append("Both may have accepted writes.")
-    sentences.append(f"Before that, clients that could not reach {old} had no service for {_bounds(downtime)}.")
-    return " ".join(sentences)
+    what = f"a promoted {downtime.resource}" if downtime.kind is DowntimeKind.PROMOTED_ROLE else downtime.resource
+    clients = f"Clients that could not reach {downtime.nodes[-1]}"
+    return f"{clients} were without {what} for {_bounds(downtime)}, until {format_tenths(downtime.end)}."
+
+
+def overlap_text(overlap: Overlap) -> str:
+    """Describe where and for how long a resource ran twice."""
+    place = f"both {format_list(overlap.nodes)}"
+    period = f"for at least {format_seconds(overlap.at_least)}, from {format_tenths(overlap.start)}"
+    if overlap.is_promoted:
+        return f"{overlap.resource} was promoted on {place} {period}. Both may have accepted writes."
+    return f"{overlap.resource} was active on {place} {period}."
 
 
 def _begins_with_agent_error(downtime: Downtime) -> bool:
@@ -66,7 +69,7 @@ def _period(downtime: Downtime) -> str:
     if downtime.ending is DowntimeEnding.REMOVED:
         return f"{state} from {start}, and had been deleted by {_time_after(downtime.start, downtime.end)}."
     if downtime.ending is DowntimeEnding.NODE_DOWN:
-        return f"{state} from {start} until the reset or shutdown, at {end} or earlier."
+        return f"{state} from {start} until corosync or the machine stopped, at {end} or earlier."
     if downtime.ending is DowntimeEnding.RECOVERED_BY:
         back = f"It was back on {downtime.recovered_on} at {_time_after(downtime.start, downtime.end)}"
         return f"{state} from about {start}. {back}; the logs do not show whether it had returned earlier."

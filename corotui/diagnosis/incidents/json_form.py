@@ -19,6 +19,7 @@ _SECTION_KEYS = {
     "Error": "errors",
     "Machine": "activity",
     "Fencing": "fencings",
+    "Twice": "overlaps",
     "Outage": "downtimes",
     "Promoted": "promotions",
     "Prevent": "prevention",

@@ -233,6 +233,7 @@ def _merged(rounds: Sequence[Incident]) -> Incident:
         timeline=shortened(entries),
         fencings=tuple(fencing for incident in rounds for fencing in incident.fencings),
         downtimes=tuple(downtimes.values()),
+        overlaps=tuple(overlap for incident in rounds for overlap in incident.overlaps),
         promotions=tuple(promotion for incident in rounds for promotion in incident.promotions),
         prevention=tuple(prevention),
         loop=_loop(times, nodes, [incident.trigger.evidence[-1] for incident in rounds]),

@@ -339,12 +339,25 @@ class Downtime(Statement):
     """True if the resource may have had further instances, so that only its downtime on `nodes` is known."""
     was_unmanaged: bool = False
     """True if maintenance mode kept Pacemaker from recovering the resource for a part of the time."""
-    ran_until: float | None = None
-    """When the lost node began to end its instance, if that was after `end`. The resource was then active twice."""
+    kept_running: bool = False
+    """True if the lost node ran the resource all the time. Only the clients that were cut off from it had none."""
 
     @property
     def is_negative(self) -> bool:
         return self.ending is DowntimeEnding.ONGOING
+
+
+@dataclass(frozen=True, slots=True)
+class Overlap(Statement):
+    """A period in which a resource was active, or promoted, on both sides of a split."""
+
+    resource: str
+    nodes: tuple[str, ...]
+    """The node that had it already, and the node that started or promoted it at `start`."""
+    start: float
+    at_least: float
+    """The seconds until one of the nodes began to end it, or until its log ends."""
+    is_promoted: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -545,6 +558,8 @@ class Incident:
     timeline: tuple[TimelineEntry, ...] = ()
     fencings: tuple[Fencing, ...] = ()
     downtimes: tuple[Downtime, ...] = ()
+    overlaps: tuple[Overlap, ...] = ()
+    """Those of promoted instances come first."""
     promotions: tuple[Promotion, ...] = ()
     prevention: tuple[Prevention, ...] = ()
     unknowns: tuple[Unknown, ...] = ()

@@ -208,7 +208,9 @@ def _is_aftermath(incident: Incident, earlier: Incident) -> bool:
         is_move = incident.kind is IncidentKind.SERVICE_INTERRUPTED
         may_move_back = is_move and not affected_resources(incident).isdisjoint(affected_resources(earlier))
         damages = [damage for damage in earlier.damage if may_move_back or damage.kind is not DamageKind.INSTANCE]
-        until = min(max([until, *(damage.extent.until for damage in damages)]), until + NEAR)
+        ends = [damage.extent.until for damage in damages]
+        ends += [overlap.start + overlap.at_least for overlap in earlier.overlaps]  # Pacemaker then restarts both
+        until = min(max([until, *ends]), until + NEAR)
     return belongs_to(moment(began, _subjects(incident)), lasting(last_onset(earlier), until, _subjects(earlier)))
 
 
@@ -252,8 +254,9 @@ def _affected_nodes(incident: Incident) -> set[str]:
 
 
 def affected_resources(incident: Incident) -> set[str]:
-    """Return the resources that failed or were down in an incident."""
+    """Return the resources that failed, were down or ran twice in an incident."""
     names = {downtime.resource for downtime in incident.downtimes}
+    names |= {overlap.resource for overlap in incident.overlaps}
     if incident.trigger.kind in (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED):
         names.add(incident.trigger.subject)
     return names - {""}

@@ -19,12 +19,10 @@ from corotui.diagnosis.incidents.decision_text import (
     input_change_text,
     obstacles_text,
 )
-from corotui.diagnosis.incidents.downtime_text import downtime_text
+from corotui.diagnosis.incidents.downtime_text import downtime_text, overlap_text
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.diagnosis.incidents.model import (
     Confidence,
-    Downtime,
-    DowntimeKind,
     FenceMethod,
     FenceOutcome,
     Fencing,
@@ -240,7 +238,6 @@ def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, lis
 
     other_changes = [change for change in incident.changes if verbose and not change.is_cause]
     sides = [side for side in incident.sides if len(incident.sides) > 1 or side.repeats]
-    downtimes = sorted(shown(incident.downtimes), key=_risk_to_data, reverse=True)
     sections = (
         ("Cause", [Sentence(cause_text(incident), incident.trigger)]),
         ("Repeated", [Sentence(loop_text(loop), loop) for loop in filter(None, (incident.loop,))]),
@@ -250,20 +247,14 @@ def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, lis
         ("Error", [Sentence(error_text(error), error) for error in incident.errors]),
         ("Machine", [Sentence(describe_observation(item), item) for item in incident.activity]),
         ("Fencing", [Sentence(fencing_text(fencing), fencing) for fencing in shown(incident.fencings)]),
-        ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in downtimes]),
+        ("Twice", [Sentence(overlap_text(overlap), overlap) for overlap in shown(incident.overlaps)]),
+        ("Outage", [Sentence(downtime_text(downtime), downtime) for downtime in shown(incident.downtimes)]),
         ("Promoted", [Sentence(_promotion_text(promotion), promotion) for promotion in shown(incident.promotions)]),
         ("Changed", [Sentence(f"{dated_change_text(change)}.", change) for change in other_changes]),
         ("Prevent", [Sentence(prevention_text(prevention), prevention) for prevention in incident.prevention]),
         ("Unknown", [Sentence(unknown_text(unknown), unknown) for unknown in incident.unknowns]),
     )
     return [(label, sentences) for label, sentences in sections if sentences]
-
-
-def _risk_to_data(downtime: Downtime) -> int:
-    """Rank an outage, so that a short answer keeps a resource that was active twice."""
-    if downtime.ran_until is None:
-        return 0
-    return 2 if downtime.kind is DowntimeKind.PROMOTED_ROLE else 1
 
 
 def loop_text(loop: Loop) -> str:

@@ -210,6 +210,16 @@ def test_default_answer_begins_with_the_cause_and_fits_a_screen(
     assert sum(1 + (len(line) > 80) for line in lines) <= 24
 
 
+def test_outage_of_the_requested_service_comes_first(run: CommandLine, tmp_path: Path) -> None:
+    lines = ["10:00:00+01:00 a pacemaker-schedulerd[8]: notice: Actions: Move {} ( a -> b )"]
+    lines += ["10:00:01+01:00 a pacemaker-controld[9]: notice: Result of stop operation for {} on a: ok"]
+    lines += ["10:00:03+01:00 b pacemaker-controld[9]: notice: Result of start operation for {} on b: ok"]
+    (tmp_path / "messages").write_text("".join(f"2026-03-04T{line.format(name)}\n" for line in lines for name in "xy"))
+    for name in "xy":
+        words = run("why", "--from", str(tmp_path), "--service", name).out.split()
+        assert words[words.index("Outage") + 1] == name
+
+
 def test_number_selects_the_same_incident_with_any_filter(run: CommandLine) -> None:
     answer = json.loads(run("why", "--from", RECORDING, "--node", "node2", "--incident", "9", "--json").out)
     assert answer["incidents"][answer["selected"]]["trigger"]["kind"] == "out-of-memory"

@@ -88,7 +88,6 @@ def test_killed_daemon_is_the_trigger_of_its_fencing() -> None:
         ("downtimes", {"kind": "resource", "resource": "rsc_node1"}),
         ("downtimes", {"kind": "quorum", "nodes": ["node1"]}),
         ("downtimes", {"at_least": 600.0}),
-        ("downtimes", {"ran_until": 2e9, "recovered_on": "node1"}),
         ("downtimes", {"ending": "ongoing", "end": None, "at_least": 600.0}),
     ],
 )
@@ -96,6 +95,14 @@ def test_grading_notices_a_false_statement(part: str, lie: dict) -> None:
     answer = deepcopy(answer_after_kill())
     statement = answer["incidents"][0][part]
     (statement if part == "trigger" else statement[0]).update(lie)
+    assert errors_after_kill(answer)
+
+
+def test_grading_notices_a_false_overlap() -> None:
+    answer = deepcopy(answer_after_kill())
+    incident = answer["incidents"][0]
+    lie = {"resource": "rsc_node1", "nodes": ["node1", "node2"], "is_promoted": False, "text": ""}
+    incident["overlaps"] = [{**lie, "start": incident["start"], "at_least": 5.0}]
     assert errors_after_kill(answer)
 
 

@@ -6,7 +6,6 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, IncidentKind, TriggerKind
-from corotui.diagnosis.incidents.text import summary
 from tests.support.incident_logs import START, log_set, only_incident
 
 LOGS_CONTINUE = "900 abc systemd Started Nightly backup."
@@ -227,48 +226,3 @@ def test_crashed_instances_that_probes_find_after_a_power_cut_do_not_shorten_the
     incident = analyse(logs).incidents[0]
     assert incident.trigger.kind is TriggerKind.SILENT
     assert [downtime.at_least for downtime in incident.downtimes] == pytest.approx([30])
-
-
-SPLIT_WITHOUT_FENCING = """
--500 b controld Result of start operation for vip on b: ok
--500 b controld Result of promote operation for pg on b: ok
-4 abc corosync A processor failed, forming new configuration: token timed out (4000ms), waiting 4800ms
-9 ac corosync A new membership (1.10) was formed. Members left: 2
-9 b corosync A new membership (2.10) was formed. Members left: 1 3
-10 a controld Initiating start operation vip_start_0 on c
-10 a controld Initiating promote operation pg_promote_0 on c
-11 c controld Result of start operation for vip on c: ok
-11 c controld Result of promote operation for pg on c: ok
-"""
-LATE_STOP = """
-20 b controld Initiating stop operation vip_stop_0 locally on b
-21 b controld Result of stop operation for vip on b: ok
-"""
-LATE_DEMOTION = "30 b controld Result of demote operation for pg on b: ok"
-
-
-@pytest.mark.parametrize(
-    ("lines", "expected"),
-    [
-        (LATE_STOP + LATE_DEMOTION, {"vip": 20, "pg": 30}),
-        ("15 b controld Result of probe operation for vip on b: ok" + LATE_STOP, {"vip": 20}),
-        ("15 b controld Result of probe operation for vip on b: not running" + LATE_STOP, {}),
-        ("15 b controld Result of start operation for vip on b: ok" + LATE_STOP, {}),
-        ("9.5 b controld Result of stop operation for vip on b: ok" + LATE_STOP, {}),
-        (LATE_STOP.replace("20 b", "9.5 b"), {}),
-        ("15 b kernel Linux version 6.1.0" + LATE_STOP, {}),
-        ("30 b controld Result of stop operation for pg on b: ok", {}),
-        ("", {}),
-    ],
-    ids=["ended late", "probed", "dead", "new", "ended in time", "stopping", "rebooted", "not promoted", "no log"],
-)
-def test_instance_that_outlived_its_replacement_is_reported(lines: str, expected: dict[str, float]) -> None:
-    found = outages(SPLIT_WITHOUT_FENCING, lines, LOGS_CONTINUE)
-    assert {"vip", "pg"} <= {downtime.resource for downtime in found}
-    assert {downtime.resource: downtime.ran_until - START for downtime in found if downtime.ran_until} == expected
-
-
-def test_second_primary_is_the_first_outage_of_the_answer() -> None:
-    incident = only_incident(SPLIT_WITHOUT_FENCING, LATE_STOP, LATE_DEMOTION.replace("30", "22"))
-    sources = [sentence.source for sentence in dict(summary(incident))["Outage"]]
-    assert [source.resource for source in sources[:2]] == ["pg", "vip"]

@@ -59,6 +59,8 @@ def false_statements(truth: Truth, answer: Document, since: float, now: float) -
             yield from _false_result(truth, incident)
             for fencing in incident["fencings"]:
                 yield from _false_fencing(truth, incident, fencing)
+        for overlap in incident["overlaps"]:
+            yield from _false_overlap(truth, overlap)
         for downtime in incident["downtimes"]:
             if downtime["start"] >= since or downtime["ending"] == "ongoing":
                 yield from _false_downtime(truth, downtime, now)
@@ -149,12 +151,11 @@ def _false_downtime(truth: Truth, downtime: Document, now: float) -> Iterator[st
     places = [[node] for node in downtime["nodes"]] if what == QUORUM else [[]]
     if downtime["may_be_clone"]:
         places = [downtime["nodes"]]
+    if downtime["kept_running"]:
+        places = [[downtime["recovered_on"]]]
     end = downtime["end"] or start + downtime["at_least"]
     if downtime["ending"] == "ongoing":
         end = max(end, now)  # the nodes answer some seconds after the command has begun
-    if downtime["ran_until"] is not None:
-        yield from _false_overlap(truth, downtime, what)
-        places = [[downtime["recovered_on"]]]
     for nodes in places:
         working = truth.seconds_working(what, nodes, start, end)
         if downtime["ending"] == "ongoing" and truth.is_deleted(resource, now - _SLACK):
@@ -170,9 +171,9 @@ def _false_downtime(truth: Truth, downtime: Document, now: float) -> Iterator[st
         return
 
 
-def _false_overlap(truth: Truth, downtime: Document, what: str) -> Iterator[str]:
-    start, end = downtime["end"], downtime["ran_until"]
-    for node in (downtime["nodes"][-1], downtime["recovered_on"]):
-        working = truth.seconds_working(what, [node], start, end)
-        if working == 0 or working < end - start - _SLACK:
-            yield f"it did not run on {node}: {downtime['text']}"
+def _false_overlap(truth: Truth, overlap: Document) -> Iterator[str]:
+    what = promoted(overlap["resource"]) if overlap["is_promoted"] else overlap["resource"]
+    for node in overlap["nodes"]:
+        working = truth.seconds_working(what, [node], overlap["start"], overlap["start"] + overlap["at_least"])
+        if working == 0 or working < overlap["at_least"] - _SLACK:
+            yield f"it did not run on {node}: {overlap['text']}"
