@@ -59,11 +59,19 @@ if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
 _STOP_PACEMAKER = RemoteScript(
     """\
 if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacemaker stop; fi </dev/null >&2
-[ -z "$(daemon_pids pacemakerd)" ]
+tries=0
+while [ -n "$(daemon_pids pacemakerd)" ]; do
+  [ $tries -lt 20 ] || [ "$(systemctl is-active pacemaker 2>/dev/null)" = deactivating ] || exit 1
+  sleep 0.5
+  tries=$((tries + 1))
+done
 """,
     timeout=STOP_LIMIT,
 )
-"""Script that stops Pacemaker, which first moves or stops its resources. Exits with 0 only if Pacemaker stopped."""
+"""Script that stops Pacemaker, which first moves or stops its resources. Exits with 0 only if Pacemaker stopped.
+
+The stop can outlast its command, for example if systemctl loses its connection to systemd.
+"""
 
 
 _START_PACEMAKER = RemoteScript(
@@ -153,8 +161,10 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], stack: NodeStack) -> 
 
 async def stop_pacemaker(shell: Shell) -> None:
     """Stop Pacemaker, which first moves or stops its resources. Raises WorkError if Pacemaker keeps running."""
-    if not (await _STOP_PACEMAKER.run(shell)).ok:
-        raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was not changed.")
+    result = await _STOP_PACEMAKER.run(shell)
+    if not result.ok:
+        what = _with_error("Pacemaker did not stop", result)
+        raise WorkError(what, node=shell.node, changed="corosync on the node was not changed.")
 
 
 async def runs_pacemaker(_: NodePlan, shell: Shell) -> bool:
@@ -322,7 +332,10 @@ async def _start(node: NodePlan, shell: Shell, *, is_restart: bool) -> None:
 
 
 def _describe_failed_start(line: str, result: CommandResult) -> str:
-    what = f"corosync did not start (`{line}` returned {result.exit_code})"
+    return _with_error(f"corosync did not start (`{line}` returned {result.exit_code})", result)
+
+
+def _with_error(what: str, result: CommandResult) -> str:
     # If the daemon itself has failed, systemctl only prints a pointer to the log, which `recent_log` reads instead.
     errors = [text for text in lines_of(result.error_text) if text and not text.startswith(("Job for ", "See "))]
     return f'{what}. The error was "{excerpt(errors[0].rstrip(". "), 200)}"' if errors else what
