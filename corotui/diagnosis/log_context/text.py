@@ -26,7 +26,8 @@ def short_source(item: NewLine) -> str:
 def describe_line(item: NewLine) -> str:
     """Return a line with its time, nodes, source and count."""
     line = item.line
-    nodes = ", ".join((line.node, *item.other_nodes))
+    # The lines of one kind can differ in a number that matters, so the text is attributed only to its own node.
+    nodes = f"{line.node} (similar on {', '.join(item.other_nodes)})" if item.other_nodes else line.node
     count = f" {item.count}×" if item.count > 1 else ""
     return f"{format_clock(line.at)} {nodes} {short_source(item)}{count}: {line.text}"
 
