@@ -122,6 +122,12 @@ def test_recovered_resource_counts_only_the_failures_of_the_action_that_it_names
     assert "promotion failed 2 times" in only_finding(view).what
 
 
+def test_failures_of_other_actions_are_not_counted_without_a_log() -> None:
+    view = view_of(PROMOTED, f"{LOOP} stop start promote")
+    cib = replace(view.cib, failures=(replace(view.cib.failures[0], count=2),))
+    assert "promotion failed 2 times" in only_finding(replace(view, cib=cib, hosts={})).what
+
+
 def test_later_error_with_a_reason_of_its_own_replaces_the_first() -> None:
     finding = only_finding(view_of(STOPPED, LOOP, last="'rsync' not found in path"))
     assert ("rsync" in finding.what, "clustercheck" in finding.what) == (True, False)

@@ -168,9 +168,9 @@ def loop_obstacles(view: PacemakerView, resource: Resource) -> tuple[Obstacle, .
 
 
 def _repetitions(view: PacemakerView, failure: AgentAction) -> int:
-    """Return how often this action has failed. Only the log tells its failures from those of other actions."""
+    """Return how often this action has failed. The fail count also has the failures of earlier faults."""
     logged = view.attempts(failure.resource, failure.node).failures
-    return sum(result.task == failure.task for result in logged) or failure_count(view, failure)
+    return sum(result.task == failure.task for result in logged) or failure.count or failure_count(view, failure)
 
 
 def failure_obstacle(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from functools import cached_property
 from xml.etree import ElementTree as ET
 
@@ -42,6 +42,7 @@ from corotui.stack.pacemaker.cib_resources import (
     split_names,
 )
 from corotui.stack.pacemaker.cib_sets import PairSets
+from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.values import (
     PROMOTION_SCORE,
     attribute_of,
@@ -185,7 +186,7 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
         rule_attributes=tuple(sorted(in_rules.difference(*permanent.values()))),
         capacities={name: _capacity(sets, node) for name, node in nodes.items()},
         fail_counts=_fail_counts(attributes),
-        failures=history.failures,
+        failures=tuple(_counted(failure, attributes.get(failure.node, {})) for failure in history.failures),
         pending=history.pending,
         locks=history.locks,
         booth_tickets=tuple(attribute_of(state, "id") for state in root.iter("ticket_state") if state.get("expires")),
@@ -277,6 +278,16 @@ def _placement_attributes(values: Mapping[str, str], in_rules: Collection[str]) 
 
 def _capacity(sets: PairSets, node: ET.Element) -> dict[str, int]:
     return {name: parse_int(value) or 0 for name, value in sets.values(node.findall("utilization")).items()}
+
+
+def _counted(failure: AgentAction, attributes: Mapping[str, str]) -> AgentAction:
+    """Add the fail count of the action, which Pacemaker keeps for each interval."""
+    count = 0
+    for name, value in attributes.items():
+        is_of_resource = name.startswith(FAIL_COUNT) and failed_resource(name) == failure.resource
+        if is_of_resource and name.partition("#")[2].rpartition("_")[0] == failure.task:
+            count += parse_score(value)
+    return replace(failure, count=count)
 
 
 def _fail_counts(attributes: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, int]]:

@@ -262,6 +262,8 @@ class AgentAction:
     timed_out: bool = False
     reason: str = ""
     """The exit reason that the agent or Pacemaker gave."""
+    count: int = field(default=0, compare=False)
+    """The part of the node's fail count that this kind of action has caused, or 0 if that is unknown."""
 
     @property
     def log_period(self) -> tuple[float, float]:

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
+from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.graph import ActionKind
 from tests.support.cibs import (
     GUEST,
@@ -126,3 +127,9 @@ async def test_failure_that_will_expire_needs_no_cleanup(tools: Tools) -> None:
     text = edited(text, ".//lrm_rsc_op[@id='db_last_failure_0']", last_rc_change=now)
     diagnosis = await examine(tools, tools.started(text))
     assert any("failure-timeout=1h" in text for text in diagnosis.explanations), diagnosis
+
+
+async def test_failure_has_the_fail_count_of_its_own_action(tools: Tools) -> None:
+    counts = {"fail-count-db#monitor_10000": 2, "fail-count-db#monitor_20000": 1, "fail-count-db#start_0": 4}
+    text = with_result(tools.started(cib(DB, nodes=1, attributes={"node1": counts})), "db", "node1", "monitor", 1)
+    assert [failure.count for failure in parse_cib(text).config.failures] == [3]
