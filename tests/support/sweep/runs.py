@@ -34,6 +34,8 @@ from corotui.diagnosis.incidents.model import Incident
 from corotui.engine.approve.approval import Approved, ChangePlan, gate_json
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.cycle import access
+from corotui.monitor.stability.explanations import KnownEvents
+from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
 from corotui.workflow import qnetd_host
@@ -133,6 +135,7 @@ def _observe_plans(patch: pytest.MonkeyPatch, run: Run) -> None:
 def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
     with_subjects = assessment._with_subjects
     with_incidents = diagnose.with_incidents
+    explain = KnownEvents.explain
 
     def note(finding: Finding) -> Finding:
         if finding.certain:
@@ -144,6 +147,14 @@ def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
             note(incident_finding(incident))
         return with_incidents(findings, incidents, now)
 
+    def note_explained_loss(events: KnownEvents, item: Disturbance) -> Disturbance:
+        """A token loss that a crash or a fencing explains is an instability if that event was not read."""
+        item = explain(events, item)
+        if item.explained_by is not None and item.kind is DisturbanceKind.TOKEN_LOST:
+            run.established.add(("health unstable", None))
+        return item
+
+    patch.setattr(KnownEvents, "explain", note_explained_loss)
     patch.setattr(assessment, "_with_subjects", note)
     patch.setattr(diagnose, "with_incidents", note_incidents)
 

@@ -32,7 +32,7 @@ daemon_runs() {
     runs=$(unit_lines --since=-1h _PID=1 UNIT=corosync.service UNIT=pacemaker.service)
     printf '%s\n' "$runs"
     case $runs in *"service Stopping "*"service Start"*"service Stopping "*)
-        for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" { print $1 }' | uniq | tail -n 8); do
+        for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" && !seen[$1]++ { print $1 }' | tail -n 8); do
             unit_lines --since="@$((at - 5))" --until="@$((at + 1))" _PID=1 + _UID=0 _COMM=cron _COMM=crond |
                 grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)' | sed 's/^/job /'
         done
