@@ -6,6 +6,7 @@ release. If one of these functions or fields is renamed, follow it here; the rec
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import contextlib
 import io
@@ -205,6 +206,8 @@ def _decode(hint: Any, value: Any) -> Any:
     if issubclass(origin, Mapping):
         return {_decode(arguments[0], key): _decode(arguments[1], item) for key, item in value.items()}
     assert issubclass(origin, Collection), hint
+    if origin is tuple and isinstance(value, str):  # the key of a mapping
+        value = ast.literal_eval(value)
     if origin is tuple and Ellipsis not in arguments:
         return tuple(map(_decode, arguments, value))
     items = tuple(_decode(arguments[0], item) for item in value)

@@ -16,6 +16,7 @@ import lzma
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
 from pathlib import Path
@@ -34,6 +35,7 @@ from corotui.cluster.model import Install
 from corotui.conf.constants import BASE_PORT
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.report import Bundle, read_document, write_document
+from corotui.diagnosis.doctor.saved.case import SavedCase
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.diagnosis.resets.risks import transition_risks
 from corotui.diagnosis.review.evaluate import make_review
@@ -126,7 +128,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure() -> None:
     counts: Counter[tuple[str, str]] = Counter()
     for kind in (Finding, Refusal, StackRisk):
-        kind("", "", "", "")  # __init__ is generated on first use
+        with suppress(TypeError):
+            kind()  # __init__ is generated on first use
         kind.__init__ = _capturing(kind.__init__, counts)
 
 
@@ -140,6 +143,8 @@ def _capturing(initialize: Callable[..., None], counts: Counter[tuple[str, str]]
         frame = sys._getframe()
         while frame := frame.f_back:
             name = _CHECK_NAMES.get(frame.f_code)
+            if name == "doctor" and isinstance(frame.f_locals["case"], SavedCase):
+                continue  # a report cannot hold saved logs
             if name and counts[name, self.code] < _CALLS_PER_CODE:
                 counts[name, self.code] += 1
                 given = inspect.getargvalues(frame)
