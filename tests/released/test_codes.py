@@ -27,7 +27,7 @@ REFUSALS = {
     *("dlm-multiple-links", "fencing-unknown", "new-node-dlm", "new-node-sbd", "new-node-sbd-disk"),
     *("new-node-watchdog", "pmxcfs-unhealthy", "qdevice-cluster-name", "qdevice-left-running", "qdevice-not-set-up"),
     *("qdevice-settings-unread", "qdevice-tie-breaker", "reset", "sbd-even-votes", "sbd-quorum-device", "sbd-two-node"),
-    "pmxcfs-diverged",
+    *("pmxcfs-diverged", "qdevice-rolling-restart", "qdevice-vote-needed"),
 }
 
 WITHOUT_INPUT = {
@@ -64,15 +64,18 @@ WITHOUT_INPUT = {
         "It needs log files as its input. See tests/cli/test_doctor_any_input.py.",
     ),
     **dict.fromkeys(
-        ("member-lost", "status-notice"),
-        "It needs a saved status as its input. See tests/diagnosis/doctor/test_no_false_all_clear.py.",
+        ("ha-daemon-silent", "ha-guest-down", "member-lost", "status-notice", "waiting-for-all"),
+        "It needs a saved status as its input. See tests/diagnosis/doctor/.",
     ),
     **dict.fromkeys(
         ("hana-hook-missing", "sap-ers-beside-ascs"),
         "It comes from a review that needs Pacemaker's tools. See tests/stack/pacemaker/test_addresses.py.",
     ),
     **dict.fromkeys(
-        ("data-crashed", "data-locked", "failed-stop-outdated", "fencing-loop", "resource-read-only"),
+        (
+            *("data-locked", "failed-stop-outdated", "fencing-loop", "resource-read-only"),
+            *("conf-two-node-tie-breaker", "service-check-not-approved", "stop-fails-everywhere"),
+        ),
         "The quick tests have no input for it that fits into a report. See tests/diagnosis/ and tests/stack/.",
     ),
     **dict.fromkeys(
@@ -87,6 +90,7 @@ WITHOUT_INPUT = {
         ("change-interrupted", "change-record-damaged", "change-running"),
         "It needs a journal or the nodes' record of a change. See tests/engine/test_change_record.py.",
     ),
+    "addresses-unread": "It needs a failed query of the addresses. See tests/setup/network/test_findings.py.",
     "changed-on-nodes": "It needs a cluster directory with the last rolled-out nodelist. See tests/diagnosis/doctor/.",
     "data-ahead": "It needs the files of two databases. See tests/simulation/test_emergencies.py.",
     "incident": "Its inputs are the reports and incidents in test_stored_data.py.",

@@ -42,7 +42,7 @@ pytestmark = pytest.mark.slow
 
 Machines = dict[str, Machine]
 
-NUMBERED = ("0.2.0", "0.3.0", "0.4.0", "0.5.0")
+NUMBERED = ("0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 """These releases were recorded in the same states as 869c02f2."""
 RECENT = ("869c02f2", *NUMBERED)
 
@@ -136,7 +136,7 @@ MEMBERS_AFTER_EVENTS = {
     "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
     **{release: [("node1", "node2"), ("node1", "node2", "node3")] for release in RECENT},
 }
-DIAGNOSED = {"0.5.0": ["daemon-stopped"]}
+DIAGNOSED = {"0.5.0": ["daemon-stopped"], "0.6.0": ["daemon-stopped"]}
 """What the automatic diagnosis found while node3 was stopped."""
 
 ON_DEBIAN_13 = ("fe718a0b", *RECENT)
