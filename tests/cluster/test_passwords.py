@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from urllib.parse import quote
 from xml.sax.saxutils import quoteattr
 
@@ -15,7 +14,7 @@ from corotui.console.render.layout import StyledLine
 from corotui.errors import CommandError
 from corotui.ssh.shell import CommandResult
 from corotui.stack.pacemaker.cib_xml import parse_cib
-from tests.support.secrets.spellings import ORDINARY, SPELLINGS
+from tests.support.secrets.spellings import NEAR_MISSES, ORDINARY, SPELLINGS
 
 PASSWORD = "Zq7xWv9k"
 
@@ -144,22 +143,11 @@ def test_word_or_number_from_the_cib_is_not_removed_from_a_longer_one(password: 
     assert redact(text) == text
 
 
-@pytest.mark.parametrize(
-    "unit",
-    [
-        *("password=", 'password="', "password: a ", "pass", "pw ", "password>", 'pw=\\"', "password=* ", "--pw -"),
-        *("ipmitool -P", " ipmitool ssh", " curl -u a", " mysql -p", 'pw name="', "pw value=", "pw Setting a["),
-        *("://a:", "://", "http://a", "pw echo ", "rman ", "Zq7xWv", "ab ", "key ", "totem { key ", "PVE:"),
-        *("//a:@", "auth=a", "@ sys/", "@:a", "db2 connect user "),
-    ],
-)
-def test_redaction_takes_linear_time(unit: str) -> None:
+@pytest.mark.slow
+@pytest.mark.timeout(120)
+@pytest.mark.parametrize("unit", NEAR_MISSES)
+def test_password_after_a_megabyte_of_near_misses_is_redacted(unit: str) -> None:
+    """This takes about a second, but many minutes with a pattern that searches the rest of the text at each miss."""
     read_cib(PASSWORD)
-
-    def seconds(size: int) -> float:
-        text = unit * (size // len(unit))
-        started = time.process_time()
-        redact(text)
-        return time.process_time() - started
-
-    assert seconds(80_000) < 30 * seconds(8_000) + 0.05
+    text = unit * (1_000_000 // len(unit))
+    assert "Other7secret" not in redact(f"{text}\n\npassword=Other7secret")

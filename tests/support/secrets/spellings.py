@@ -140,3 +140,11 @@ token: 3000, totem.token=5000, token: 3x, token=fast, token_retransmit=238
 postgresql://repl@db1:5432/postgres
 """.strip().split("\n")
 """Lines that resemble those with a password."""
+
+NEAR_MISSES = (
+    *("password=", 'password="', "password: a ", "pass", "pw ", "password>", 'pw=\\"', "password=* ", "--pw -"),
+    *("ipmitool -P", " ipmitool ssh", " curl -u a", " mysql -p", 'pw name="', "pw value=", "pw Setting a["),
+    *("://a:", "://", "http://a", "pw echo ", "rman ", "Zq7xWv", "ab ", "key ", "totem { key ", "PVE:"),
+    *("//a:@", "auth=a", "@ sys/", "@:a", "db2 connect user "),
+)
+"""Beginnings of secrets. Repeated many times, they make a pattern that backtracks very slow."""
