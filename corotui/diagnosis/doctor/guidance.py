@@ -14,11 +14,7 @@ from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.diagnosis.doctor.validity import (
-    has_loop_ended,
-    has_pacemaker_finished,
-    has_same_symptoms,
-)
+from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_finished, has_same_symptoms
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
