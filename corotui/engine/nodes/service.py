@@ -159,12 +159,12 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], stack: NodeStack) -> 
     )
 
 
-async def stop_pacemaker(shell: Shell) -> None:
-    """Stop Pacemaker, which first moves or stops its resources. Raises WorkError if Pacemaker keeps running."""
+async def stop_pacemaker(shell: Shell, changed: str = "corosync on the node was not changed.") -> None:
+    """Stop Pacemaker, which first moves or stops its resources. Raises WorkError with `changed` if it keeps running."""
     result = await _STOP_PACEMAKER.run(shell)
     if not result.ok:
         what = _with_error("Pacemaker did not stop", result)
-        raise WorkError(what, node=shell.node, changed="corosync on the node was not changed.")
+        raise WorkError(what, node=shell.node, changed=changed)
 
 
 async def runs_pacemaker(_: NodePlan, shell: Shell) -> bool:
@@ -344,8 +344,8 @@ def _with_error(what: str, result: CommandResult) -> str:
 async def _kill(node: NodePlan, shell: Shell) -> None:
     """Kill a hung corosync, and wait until Pacemaker has exited. Otherwise it would count as running already."""
     await _KILL.run(shell, node.service_manager.command("stop"), str(_KILL_AFTER))
-    if node.pacemaker and not (await _STOP_PACEMAKER.run(shell)).ok:
-        raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was killed.")
+    if node.pacemaker:
+        await stop_pacemaker(shell, changed="corosync on the node was killed.")
 
 
 async def _stop(node: NodePlan, shell: Shell) -> None:
