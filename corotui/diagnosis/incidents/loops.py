@@ -18,7 +18,15 @@ from corotui.diagnosis.incidents.commands import is_kill, is_unit_stop
 from corotui.diagnosis.incidents.daemons import daemon_name, ended_daemon
 from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import TIME, EventIndex
-from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind, Loop, Trigger, TriggerKind
+from corotui.diagnosis.incidents.model import (
+    Downtime,
+    Incident,
+    IncidentKind,
+    LoggedChangeKind,
+    Loop,
+    Trigger,
+    TriggerKind,
+)
 from corotui.diagnosis.incidents.present import last_onset, onsets
 from corotui.diagnosis.incidents.resources import ResourceType, error_shape
 from corotui.diagnosis.incidents.signals import Signal
@@ -210,6 +218,15 @@ def _without_repairs(later: Incident, first: Incident) -> Incident:
     return replace(later, changes=tuple(changes))
 
 
+def _distinct_downtimes(rounds: Sequence[Incident]) -> tuple[Downtime, ...]:
+    """A failed retry prolongs the outage of the round before it, so both rounds have that outage."""
+    distinct: dict[Hashable, Downtime] = {}
+    for incident in rounds:
+        for downtime in incident.downtimes:
+            distinct.setdefault((downtime.kind, downtime.resource, downtime.nodes, downtime.start), downtime)
+    return tuple(distinct.values())
+
+
 def _merged(rounds: Sequence[Incident]) -> Incident:
     first = rounds[0]
     kind = min((incident.kind for incident in rounds), key=list(IncidentKind).index)
@@ -219,8 +236,6 @@ def _merged(rounds: Sequence[Incident]) -> Incident:
         times += onsets(incident)
         nodes += incident.loop.nodes if incident.loop else (incident.trigger.node,)
     entries = sorted((entry for incident in rounds for entry in incident.timeline), key=TIME)
-    # A failed retry prolongs the outage of the round before it.
-    downtimes = {id(downtime): downtime for incident in rounds for downtime in incident.downtimes}
     prevention = list(first.prevention)
     for incident in rounds[1:]:
         known = {measure.kind for measure in prevention}
@@ -232,7 +247,7 @@ def _merged(rounds: Sequence[Incident]) -> Incident:
         end=max(incident.end for incident in rounds),
         timeline=shortened(entries),
         fencings=tuple(fencing for incident in rounds for fencing in incident.fencings),
-        downtimes=tuple(downtimes.values()),
+        downtimes=_distinct_downtimes(rounds),
         overlaps=tuple(overlap for incident in rounds for overlap in incident.overlaps),
         promotions=tuple(promotion for incident in rounds for promotion in incident.promotions),
         prevention=tuple(prevention),

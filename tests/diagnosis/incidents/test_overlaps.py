@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.downtime_text import downtime_text, overlap_text
 from corotui.diagnosis.incidents.json_form import report_document
+from corotui.diagnosis.incidents.loops import _merged
 from corotui.diagnosis.incidents.selection import select
 from tests.support.incident_logs import log_set, only_incident
 
@@ -62,7 +65,7 @@ def overlaps(*texts: str, nodes: str = "abc") -> dict[str, float]:
     ],
     ids=[
         *("old one stops", "probed", "new one stops", "never ends", "reset later", "within the skew", "found dead"),
-        *("started anew", "stopped in time", "stopping", "rebooted", "fenced"),
+        *("started again", "stopped in time", "stopping", "rebooted", "fenced"),
     ],
 )
 def test_overlap_lasts_until_either_instance_ends(lines: str, seconds: float | None) -> None:
@@ -104,3 +107,10 @@ def test_each_statement_has_its_own_text_in_json() -> None:
     (document,) = report_document(report, report.incidents, incident)["incidents"]
     assert [item["text"] for item in document["overlaps"]] == list(map(overlap_text, incident.overlaps))
     assert [item["text"] for item in document["downtimes"]] == list(map(downtime_text, incident.downtimes))
+
+
+def test_outage_that_two_rounds_of_a_loop_share_is_listed_once() -> None:
+    first = only_incident(ON_B, SPLIT, TAKEOVER, STOP, DEMOTION, LOGS_CONTINUE)
+    unmarked = tuple(replace(downtime, kept_running=False) for downtime in first.downtimes)
+    second = replace(first, downtimes=unmarked, overlaps=())
+    assert _merged([first, second]).downtimes == first.downtimes

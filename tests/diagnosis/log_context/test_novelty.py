@@ -11,6 +11,7 @@ from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.kinds import kind_of
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine, find_new_lines
 from corotui.diagnosis.log_context.selection import most_telling, without_bursts
+from corotui.diagnosis.log_context.text import describe_line
 from corotui.monitor.model import LoggedLine
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
@@ -55,6 +56,7 @@ def test_other_words_or_another_program_are_another_kind():
 def test_each_kind_is_shown_once_with_its_first_line_its_nodes_and_its_count():
     (item,) = new_lines(line(9, f"{ERROR} (2)", "birch"), line(1, f"{ERROR} (1)"), line(5, f"{ERROR} (3)"))
     assert (item.line, item.other_nodes, item.count) == (line(1, f"{ERROR} (1)"), ("birch",), 3)
+    assert "ash (similar on birch)" in describe_line(item), "birch has not logged this text"
 
 
 @pytest.mark.parametrize(
