@@ -25,6 +25,10 @@ def job(at: int, unit: str = "heal.service") -> str:
     return f"job {at} {unit} Starting {unit} - A job..."
 
 
+def change(at: int, action: str) -> str:
+    return f"{at} - corotui change: {action}, user root"
+
+
 async def assess(ages: list[int], lines_at, *, more: str = "", is_stopped: bool = False) -> Assessment:
     """Diagnose a cluster in which node2 has logged `lines_at(time)` so many seconds ago."""
     nodes = recorded_nodes()
@@ -111,3 +115,23 @@ async def test_restarts_of_corosync_are_not_those_of_pacemaker_if_its_stops_take
         return [stop, *restart(at + delay), start.replace(str(at + 1), str(at + delay + 2))]
 
     assert [finding.code for finding in loops(await assess([75, 55, 35, 15], lines_at))] == ["restarts"]
+
+
+@pytest.mark.parametrize("daemon", ["corosync", "pacemaker"])
+@pytest.mark.parametrize("jobs", [[], ["deploy.service"]])
+async def test_changes_by_corotui_are_no_loop(daemon: str, jobs: list[str]) -> None:
+    def lines_at(at: int) -> list[str]:
+        started = [job(at - 3, unit) for unit in jobs]
+        return [*started, change(at - 2, "begin"), *restart(at, daemon), change(at + 4, "end")]
+
+    assert loops(await assess([140, 95, 50, 5], lines_at)) == []
+
+
+async def test_restarts_between_changes_by_corotui_are_a_loop() -> None:
+    found = await assess([140, 95, 50, 5], lambda at: [change(at - 9, "begin"), change(at - 2, "end"), *restart(at)])
+    assert [finding.code for finding in loops(found)] == ["restarts"]
+
+
+async def test_crashes_during_a_change_by_corotui_are_a_loop() -> None:
+    found = await assess([25, 5], lambda at: [change(at - 2, "begin"), *restart(at, status=KILLED)])
+    assert [finding.code for finding in loops(found)] == ["restarts"]

@@ -48,6 +48,8 @@ def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
     for end in reversed(_own_ends(node, daemon)):
         if _is_failed_start(end):  # other checks find its reason
             break
+        if end.by_corotui:  # an operator has approved it, and it may have been the repair
+            break
         if series and (bool(end.status) != bool(series[0].status) or series[0].at - end.at > _allowed_pause(series)):
             break
         series.insert(0, end)

@@ -29,7 +29,8 @@ unit_lines() {
 daemon_runs() {
     [ -d /run/systemd/system ] || return 127
     journal_responds || return 125
-    runs=$(unit_lines --since=-1h _PID=1 UNIT=corosync.service UNIT=pacemaker.service)
+    runs=$(unit_lines --since=-1h _PID=1 UNIT=corosync.service UNIT=pacemaker.service \
+        + _UID=0 SYSLOG_IDENTIFIER=corotui)
     printf '%s\n' "$runs"
     case $runs in *"service Stopping "*"service Start"*"service Stopping "*)
         for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" && !seen[$1]++ { print $1 }' | tail -n 8); do
@@ -50,6 +51,7 @@ daemon_runs() {
 section daemon-runs daemon_runs
 """
 _RUN = regex(r"(\d{1,12}) (corosync|pacemaker)\.service (.*)")
+_OWN_LINE = regex(r"\d{1,12} - (corotui .*)")
 _JOB = regex(r"job (\d{1,12}) (?:([\w:.@\\-]+\.service) Start.*|- .* CMD \( *(.*)\))")
 _LOG = regex(r"log (corosync|pacemaker) (.*)")
 _DAEMON_COMMAND = regex(r"(?:systemctl|service|killall|pkill|pcs|crm)(?: [\w.-]+){1,4}")
@@ -68,6 +70,8 @@ class DaemonEnd:
     """None if the start has failed, or was before the last hour."""
     status: str = ""
     """How the process has ended, such as "code=killed, status=9/KILL". Empty for a stop by systemd."""
+    by_corotui: bool = False
+    """True for a stop while a change by corotui was in progress on the node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +113,13 @@ def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
 def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
     started: dict[str, float] = {}
     ended = set()
-    for match in filter(None, map(_RUN.fullmatch, lines)):
+    is_changing = False
+    for line in lines:
+        if action := _change_action(line):
+            is_changing = action != "end"
+        match = _RUN.fullmatch(line)
+        if match is None:
+            continue
         at = float(match[1])
         daemon = match[2]
         event = message_event("systemd", match[3])
@@ -121,7 +131,17 @@ def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
             started[daemon] = at
         elif event.kind in (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED) and daemon not in ended:
             ended.add(daemon)  # a daemon that fails during its stop has still been stopped
-            yield DaemonEnd(daemon, at, started.pop(daemon, None), event.detail)
+            by_corotui = is_changing and event.kind is LogKind.UNIT_STOPPING
+            yield DaemonEnd(daemon, at, started.pop(daemon, None), event.detail, by_corotui)
+
+
+def _change_action(line: str) -> str:
+    """Return the action if this is a line with which corotui's lock announces a change, and otherwise ""."""
+    match = _OWN_LINE.fullmatch(line)
+    event = message_event("corotui", match[1]) if match else None
+    if event is None or event.kind is not LogKind.COROTUI_CHANGE:
+        return ""
+    return event.action
 
 
 def _jobs(lines: Sequence[str]) -> Iterator[StartedJob]:
