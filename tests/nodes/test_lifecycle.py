@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from corotui.diagnosis.doctor.examine import examine
+from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster
 from tests.support.nodes.built_packages import keep_built_packages, remove_built_packages
 from tests.support.nodes.cli_runner import (
@@ -21,6 +23,7 @@ from tests.support.nodes.cli_runner import (
     printed_plan,
     step,
 )
+from tests.support.nodes.doctor import opened
 from tests.support.nodes.package_repository import offer_packages, withdraw_packages
 from tests.support.nodes.quorum_watch import QuorumWatch
 from tests.support.nodes.ring_setup import conf_text, inside, members, wait_for_members
@@ -248,3 +251,14 @@ def test_upgrade_installs_built_packages_and_remove_command_restores_previous_pa
     # Installing the distribution's package starts corosync automatically on each node.
     wait_for_members(practice, {node.name: len(practice.nodes) for node in practice.nodes})
     assert corotui("start", "-C", db, "--yes").returncode == 0
+
+
+async def test_doctor_tells_a_restart_by_corotui_from_another_one(db: Path, practice: PracticeCluster) -> None:
+    done = corotui("restart", "node2", "-C", db, "--yes")
+    assert done.returncode == 0, done.stderr
+    assert healthy(db)["healthy"]
+    inside(practice, "node2", "systemctl restart corosync")
+    async with opened(practice) as shells:
+        found = await examine(shells, cluster=Directory.open(db).read_cluster(), conf=None)
+    ends = [end for end in found.nodes[1].runs.ends if end.daemon == "corosync"]
+    assert [end.by_corotui for end in ends[-2:]] == [True, False]
