@@ -64,6 +64,10 @@ def test_trouble_or_stale_data_colors_the_whole_header(state, style: str) -> Non
     assert ({name for _, name in header.pieces}, header.width) == ({style}, 80)
 
 
+def test_healthy_is_green_in_the_header() -> None:
+    assert ("● healthy", "verified") in render_header(overviews.database(), RenderContext(80, NOW)).pieces
+
+
 async def test_large_cluster_shows_the_primary_and_finds_a_folded_member() -> None:
     async with console(overviews.large(groups=100)) as ui:
         assert "★ node32" in ui.text

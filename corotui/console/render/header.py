@@ -71,7 +71,7 @@ def render_header(
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
     troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles) or _diagnosed_loops(state)
     if not stale and not troubles and state.reboot is None and state.running_test is None:
-        health = StyledLine("   ", mark("up"), "healthy", faint(_describe_unchecked(ring)), " ")
+        health = StyledLine("   ", (f"{GLYPHS['up'][0]} healthy", "verified"), faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
         rights.insert(0, StyledLine(_describe_services(overview), rights[0]))
         if left.width + rights[0].width >= context.width:
