@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_link, format_list
 from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, DowntimeKind, LinkFailures, Overlap
 from corotui.diagnosis.incidents.resources import reports_not_running
@@ -39,6 +41,17 @@ def overlap_text(overlap: Overlap) -> str:
     if overlap.is_promoted:
         return f"{overlap.resource} was promoted on {place} {period}. Both may have accepted writes."
     return f"{overlap.resource} was active on {place} {period}."
+
+
+def overlaps_in_brief(overlaps: Sequence[Overlap]) -> list[str]:
+    """Describe the first overlap, and name the resources of the others."""
+    if not overlaps:
+        return []
+    first = overlaps[0]
+    others = list(dict.fromkeys(overlap.resource for overlap in overlaps if overlap.resource != first.resource))
+    if not others:
+        return [overlap_text(first)]
+    return [overlap_text(first), f"{format_list(others, most=6)} also ran on both sides."]
 
 
 def _begins_with_agent_error(downtime: Downtime) -> bool:

@@ -27,7 +27,10 @@ _ACTIONS = frozenset({"start", "stop", "monitor", "promote", "demote", "migrate_
 _FENCE_DEVICE_NAME = regex(r"(?i)fenc|stonith|kdump|(?<![a-z])(?:sbd|ipmi|ipmilan|ilo|i?drac)(?![a-z])")
 _BUNDLE_PART = regex(r"-(?:(?:bundle|podman|docker|rkt)-\d+|ip-[\d.]+)$")
 _RESOURCE_REASON = regex(r"failed there|resource failure")
-_SCHEDULER_KINDS = (LogKind.RESOURCE_ACTION, LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED)
+_SCHEDULER_KINDS = (
+    *(LogKind.RESOURCE_ACTION, LogKind.START_PLANNED),
+    *(LogKind.OPERATION_FAILED, LogKind.PVE_SERVICE_RECOVERED),
+)
 _STATED_TIMEOUT = regex(r"(?:Timed Out after |complete within |timeout=)((?:\d{1,9}(?:\.\d{1,3})?(?:ms|[dhms])){1,5})")
 _WORD = regex(r"[\w./-]*\w")
 _NUMBER = regex(r"[a-f]{0,8}[0-9][0-9a-f]*")

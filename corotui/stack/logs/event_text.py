@@ -71,6 +71,7 @@ _TEMPLATES: Mapping[Kind, str] = {
     Kind.OPERATION_TIMEOUT: "{resource} {action} timed out after {duration}",
     Kind.OPERATION_FAILED: "recorded a failed {action} of {resource} on {target}: {detail}",
     Kind.RESOURCE_ACTION: "planned to {action} {resource}",
+    Kind.START_PLANNED: "planned to start {resource}",
     Kind.RESOURCE_REMOVED: "{resource} was no longer configured",
     Kind.SCHEDULER_NOTE: "scheduler: {detail}",
     Kind.TRANSITION: "saved the scheduler's input in {detail}",

@@ -80,6 +80,7 @@ class LogKind(StrEnum):
     OPERATION_TIMEOUT = "operation-timeout"  # action, resource, seconds
     OPERATION_FAILED = "operation-failed"  # action, resource, target, detail, seconds (the age of the failure)
     RESOURCE_ACTION = "resource-action"  # action, resource, instance, role, target (from), actor (to), detail
+    START_PLANNED = "start-planned"  # resource, instance
     RESOURCE_REMOVED = "resource-removed"  # resource
     SCHEDULER_NOTE = "scheduler-note"  # resource, detail
     TRANSITION = "transition"  # detail (the path of the saved input)

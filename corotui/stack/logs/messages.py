@@ -266,6 +266,8 @@ _RESOURCE_OPERATIONS = (
         )
         for decision in ("Move", "Recover", "Stop", "Demote", "Restart", "Promote")
     ),
+    # Unlike the other decisions, a start does not show where a resource is running.
+    _Row(Kind.START_PLANNED, "Start  ", rf"^(?:Actions:|\*)?\s*Start\s+{_RESOURCE}\s+\("),
     _Row(Kind.MAINTENANCE, "maintenance-mode", r"^Transition .* maintenance-mode=(?P<detail>true|false)"),
     _Row(
         Kind.RESOURCE_UNMANAGED,

@@ -99,6 +99,7 @@ def test_second_primary_comes_first_and_reaches_the_doctor() -> None:
     assert [overlap.resource for overlap in incident.overlaps] == ["pg", "vip"]
     assert {downtime.resource for downtime in incident.downtimes if downtime.kept_running} == {"pg", "vip"}
     assert incident_finding(incident).evidence[0].text == overlap_text(incident.overlaps[0])
+    assert "vip" in incident_finding(incident).evidence[1].text
 
 
 def test_each_statement_has_its_own_text_in_json() -> None:
@@ -114,3 +115,13 @@ def test_outage_that_two_rounds_of_a_loop_share_is_listed_once() -> None:
     unmarked = tuple(replace(downtime, kept_running=False) for downtime in first.downtimes)
     second = replace(first, downtimes=unmarked, overlaps=())
     assert _merged([first, second]).downtimes == first.downtimes
+
+
+@pytest.mark.parametrize(("name", "seconds"), [("web", {"web": 900}), ("web:0", {})])
+def test_planned_start_shows_whether_a_resource_may_run_only_once(name: str, seconds: dict[str, float]) -> None:
+    lines = f"""
+    -500 b controld Result of start operation for web on b: ok
+    9.5 a schedulerd Actions: Start      {name}     ( c )
+    11 c controld Result of start operation for web on c: ok
+    """
+    assert overlaps(SPLIT, lines) == seconds

@@ -18,7 +18,7 @@ from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
 from corotui.diagnosis.doctor.parts import COMING_AND_GOING, affected_nodes
 from corotui.diagnosis.incidents.change_text import error_text
-from corotui.diagnosis.incidents.downtime_text import downtime_text, overlap_text
+from corotui.diagnosis.incidents.downtime_text import downtime_text, overlaps_in_brief
 from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.model import (
     Confidence,
@@ -66,7 +66,7 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
     is_certain = kept.is_certain if kept and kept.is_trigger else incident.trigger.confidence is Confidence.CERTAIN
     command = f"{command or 'corotui why'} --at '{format_datetime(incident.start)}'"
     facts = [
-        *map(overlap_text, incident.overlaps[:1]),
+        *overlaps_in_brief(incident.overlaps),
         *map(error_text, incident.errors[:1]),
         *map(fencing_text, incident.fencings),
         *map(downtime_text, incident.downtimes),
