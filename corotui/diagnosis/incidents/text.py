@@ -291,8 +291,8 @@ def cause_text(incident: Incident) -> str:
     if kept.is_trigger:
         request = _request_text(incident.trigger).strip()
         return " ".join(filter(None, (kept_cause_text(kept), request)))
-    later = "Later, the doctor also reported a problem, which may have begun afterwards."
-    return f"{_logged_cause_text(incident)} {later} {kept_cause_text(kept)}"
+    doubt = "The doctor also reported a problem, which need not be the cause."
+    return f"{_logged_cause_text(incident)} {doubt} {kept_cause_text(kept)}"
 
 
 def kept_cause_text(kept: KeptCause) -> str:

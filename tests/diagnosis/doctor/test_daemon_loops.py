@@ -135,3 +135,19 @@ async def test_restarts_between_changes_by_corotui_are_a_loop() -> None:
 async def test_crashes_during_a_change_by_corotui_are_a_loop() -> None:
     found = await assess([25, 5], lambda at: [change(at - 2, "begin"), *restart(at, status=KILLED)])
     assert [finding.code for finding in loops(found)] == ["restarts"]
+
+
+@pytest.mark.parametrize(("timer", "delay", "is_loop"), [("heal", 2, False), ("heal", -2, True), ("other", 2, True)])
+async def test_loop_ends_when_its_timer_is_stopped(timer: str, delay: int, is_loop: bool) -> None:
+    def lines_at(at: int) -> list[str]:
+        return [job(at), *restart(at), f"switch {at + delay} {timer}.timer Stopped {timer}.timer - A timer."]
+
+    assert bool(loops(await assess([25, 5], lines_at))) == is_loop
+
+
+async def test_loop_continues_if_its_timer_has_been_started_again() -> None:
+    def lines_at(at: int) -> list[str]:
+        stop = f"switch {at + 2} heal.timer Stopped heal.timer - A timer."
+        return [job(at), *restart(at), stop, f"switch {at + 3} heal.timer Started heal.timer - A timer."]
+
+    assert loops(await assess([25, 5], lines_at, more=TIMERS))

@@ -20,6 +20,7 @@ from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
 from corotui.diagnosis.doctor.checks.packets import packets_lost
 from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling_pause
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, DaemonRuns, StartedJob
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from tests.support.doctor_assertions import context_of
 from tests.support.recorded_evidence import RecordedNode, cut_off, findings, remove_from_ring
@@ -81,6 +82,26 @@ async def test_node_with_a_certain_fault_is_not_also_said_to_keep_leaving(nodes,
     context = await context_with(nodes, *absences)
     causes = (Finding(Severity.ERROR, "route-missing", "It has no route.", "node3", basis=SEEN),) if has_cause else ()
     assert len(list(repeated_restarts(replace(context, found=causes)))) == count
+
+
+@pytest.mark.parametrize(("own_stops", "count"), [((-46, -26, -6), 0), ((-300,), 1)])
+async def test_departures_that_corotui_has_caused_are_not_counted(nodes, own_stops, count: int) -> None:
+    absences = [Disturbance(DisturbanceKind.ABSENCE, at, 5, ("node3",)) for at in (-45, -25, -5)]
+    context = await context_with(nodes, *absences)
+    *others, node = context.nodes
+    ends = tuple(DaemonEnd("corosync", time.time() + node.clock_offset + at, by_corotui=True) for at in own_stops)
+    context = replace(context, nodes=(*others, replace(node, runs=DaemonRuns(ends))))
+    assert len(list(repeated_restarts(context))) == count
+
+
+async def test_departures_are_not_reported_once_their_timer_is_stopped(nodes) -> None:
+    ages = (-45, -25, -5)
+    context = await context_with(nodes, *(Disturbance(DisturbanceKind.ABSENCE, at, 5, ("node3",)) for at in ages))
+    *others, node = context.nodes
+    ends = tuple(DaemonEnd("corosync", node.now + at) for at in ages)
+    jobs = tuple(StartedJob(end.at, "heal.service") for end in ends)
+    runs = DaemonRuns(ends, jobs, stopped_timers={"heal.service": node.now})
+    assert not list(repeated_restarts(replace(context, nodes=(*others, replace(node, runs=runs)))))
 
 
 @pytest.mark.parametrize(("left_at", "is_dormant"), [(-50, False), (-10, True)])

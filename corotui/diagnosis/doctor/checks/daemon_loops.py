@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
+from math import inf
 
 from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.commands import command
@@ -36,10 +37,21 @@ def daemon_loops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
         ends = _ongoing_series(node, daemon)
         if not ends:
             continue
+        if has_stopped_timer(node, daemon):
+            return
         finding = _crash_loop(node, ends) if ends[-1].status else _stop_loop(node, ends)
         if finding is not None:
             yield replace(finding, disturbs=disturbed_by_node(context, node.name))
             return
+
+
+def has_stopped_timer(node: NodeEvidence, daemon: str) -> bool:
+    """True if a timer kept restarting the daemon, and has been stopped since."""
+    ends = _ongoing_series(node, daemon)
+    if not ends or ends[-1].status:
+        return False
+    job = _common_job(node, ends[-_COMPARED:])
+    return job is not None and node.runs.stopped_timers.get(job.unit, -inf) >= _requested_at(node, ends[-1])
 
 
 def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cluster.basis import REPORTED, SEEN, inferred
+from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.cluster.finding import (
     OUTPUT_TOO_LARGE,
     OUTPUT_UNUSABLE,
@@ -31,6 +32,7 @@ from corotui.cluster.phrasing import format_clock, format_count
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.daemon import unit_changes
+from corotui.diagnosis.doctor.checks.daemon_loops import has_stopped_timer
 from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
@@ -51,6 +53,7 @@ from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.messages import last_line, matches_entry
 
 _RESTART_WINDOW = 60.0  # seconds
+_STOP_DURATION = 5.0  # seconds from the request to stop corosync until the node has left
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
@@ -287,9 +290,12 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         times = stability.departure_times(name)
         if not any(other.ring_log for other in context.nodes):
             times = max(times, _departures_in_journals(context, name), key=len)
+        times = [at for at in times if not _was_stopped_by_corotui(node, at)]
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
+        if has_stopped_timer(node, "corosync"):
+            continue
         if _has_certain_fault(context, name):
             continue  # it either explains the departures, or has followed them
         if len(recent) >= MANY_FAILURES and not is_overdue(recent, node.view.taken_at):
@@ -315,6 +321,16 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 overdue_in=overdue_in(recent, node.view.taken_at),
                 basis=basis,
             )
+
+
+def _was_stopped_by_corotui(node: NodeEvidence, left_at: float) -> bool:
+    """True if a change by corotui has caused the node's departure at that time."""
+    for end in node.runs.ends:
+        stopped_at = end.at - node.clock_offset
+        is_its_stop = belongs_to(moment(left_at), lasting(stopped_at - 1, stopped_at + _STOP_DURATION))
+        if end.daemon == "corosync" and end.by_corotui and is_its_stop:
+            return True
+    return False
 
 
 def _has_certain_fault(context: DiagnosisContext, name: str) -> bool:

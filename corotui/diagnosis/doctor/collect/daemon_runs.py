@@ -37,6 +37,7 @@ daemon_runs() {
             unit_lines --since="@$((at - 5))" --until="@$((at + 1))" _PID=1 + _UID=0 _COMM=cron _COMM=crond |
                 grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)' | sed 's/^/job /'
         done
+        unit_lines --since="@$at" _PID=1 | grep -E '^[0-9]+ [^ ]*\.timer St' | tail -n 100 | sed 's/^/switch /'
         accepting 1 limit 3 systemctl show -p Id -p Unit -- '*.timer' | sed 's/^/timer /' ;;
     esac
     case $runs in *"ain process exited"*"ain process exited"*)
@@ -53,6 +54,7 @@ section daemon-runs daemon_runs
 _RUN = regex(r"(\d{1,12}) (corosync|pacemaker)\.service (.*)")
 _OWN_LINE = regex(r"\d{1,12} - (corotui .*)")
 _JOB = regex(r"job (\d{1,12}) (?:([\w:.@\\-]+\.service) Start.*|- .* CMD \( *(.*)\))")
+_TIMER_SWITCH = regex(r"switch (\d{1,12}) ([\w:.@\\-]+)\.timer (.*)")
 _LOG = regex(r"log (corosync|pacemaker) (.*)")
 _DAEMON_COMMAND = regex(r"(?:systemctl|service|killall|pkill|pcs|crm)(?: [\w.-]+){1,4}")
 _PROGRAM = regex(r"(?<![^\s;&|])/[\w./-]+")
@@ -94,6 +96,8 @@ class DaemonRuns:
     """The timer of each unit that has one."""
     crash_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The lines before the last crash of each daemon."""
+    stopped_timers: Mapping[str, float] = field(default_factory=dict)
+    """When the timer with a unit's name was stopped, if that was since the last stop of a daemon."""
 
 
 def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
@@ -107,6 +111,7 @@ def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
         tuple(dict.fromkeys(_jobs(lines))),
         _timers(lines),
         {daemon: tuple(log) for daemon, log in logs.items()},
+        _stopped_timers(lines),
     )
 
 
@@ -157,3 +162,15 @@ def _timers(lines: Sequence[str]) -> dict[str, str]:
     timers = [line.removeprefix("timer Id=") for line in lines if line.startswith("timer Id=")]
     units = [line.removeprefix("timer Unit=") for line in lines if line.startswith("timer Unit=")]
     return dict(zip(units, timers, strict=True)) if len(units) == len(timers) else {}
+
+
+def _stopped_timers(lines: Sequence[str]) -> dict[str, float]:
+    """systemd unloads a timer that is stopped and disabled, so only the journal shows it."""
+    stopped: dict[str, float] = {}
+    for match in filter(None, map(_TIMER_SWITCH.fullmatch, lines)):
+        unit = f"{match[2]}.service"
+        if match[3].startswith("Stopped "):
+            stopped[unit] = float(match[1])
+        elif match[3].startswith("Started "):
+            stopped.pop(unit, None)
+    return stopped
