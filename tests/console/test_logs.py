@@ -9,6 +9,7 @@ import pytest
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.phrasing import format_clock
 from corotui.cluster.reading import Unread
 from corotui.cluster.subject import Role
 from corotui.console.looking import focus_of_row
@@ -108,6 +109,7 @@ async def test_unknown_problem_shows_its_effect_its_cause_a_new_line_and_the_key
         effect, _, cause_end, quote, step, blank = (row.line.plain.strip() for row in ui.pane.row_list.rows[:6])
         assert (effect, cause_end[-1], blank) == ("Clients lack it.", "…", "")
         assert WAITING.text in quote
+        assert format_clock(WAITING.at) in quote
         assert "Press o" in step
 
 

@@ -24,7 +24,9 @@ def top_lines(ring: Ring) -> list:
 
 def test_earlier_token_loss_is_shown_below_the_present_state() -> None:
     ring = overviews.database().ring
-    assert top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000)))[:-1] == top_lines(ring) != []
+    *present, _, step = top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000)))
+    assert present == top_lines(ring) != []
+    assert "doctor" in "".join(text for text, _ in step).lower()
 
 
 def test_earlier_token_loss_is_not_shown_above_a_present_trouble() -> None:

@@ -47,7 +47,6 @@ from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.overview.model import Overview, Trouble
 from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.stability.text import recent_events
-from corotui.stack.logs.last_errors import without_decoration
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
@@ -168,7 +167,7 @@ class OverviewPane(ClusterPane):
         offers_fix = self._step is not None and not self.console.readonly
         watch = self._new_lines
         watch.update(diagnosis if diagnosis.problems else None, context.now)
-        quote = "".join(without_decoration(item.line.text) for item in watch.lines)
+        quote = watch.lines[0].line if watch.lines else None
         count = 0 if watch.excerpt is None else len(watch.excerpt.lines)
         return render_diagnosis(
             diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy, new_line=quote, new_count=count

@@ -24,7 +24,7 @@ from corotui.console.render.layout import (
 from corotui.console.render.table import Column, render_table
 from corotui.monitor.health import HealthKind, cluster_health, flapping_now
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
-from corotui.monitor.model import Ring
+from corotui.monitor.model import LoggedLine, Ring
 from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
@@ -32,6 +32,7 @@ from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
 from corotui.monitor.services.coverage import describe_no_failure, describe_untested_clients
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin
+from corotui.stack.logs.last_errors import without_decoration
 from corotui.stack.pacemaker.status import PacemakerStatus
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
@@ -97,6 +98,8 @@ def render_problems(
         rows += _render_no_failure(ring, context)
     if ring.stability is not None and ring.stability.is_unstable:
         rows += context.text(describe_counts(ring.stability), style="needs", first=mark("needs"))
+        if not (is_busy or is_recurring):  # a recurring fault gets a diagnosis
+            rows += context.note(_ASK_DOCTOR, first="  ")
     elif ring.stability is not None and (departure := describe_last_departure(ring.stability)):
         rows += context.note(f"{departure} Run `corotui why` for the details.", first="  ")
     return rows
@@ -167,7 +170,7 @@ def render_diagnosis(
     *,
     offers_fix: bool,
     is_busy: bool,
-    new_line: str = "",
+    new_line: LoggedLine | None = None,
     new_count: int = 0,
 ) -> list[Row]:
     """Return the effect on clients, the first cause and the next step, then `most` lines about other problems.
@@ -181,7 +184,7 @@ def render_diagnosis(
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     is_repeated = first.what.startswith(impact.removesuffix("."))
     rows = [] if is_repeated else context.text(impact, style="strong", first="  ")
-    quote = [Row(StyledLine(faint("  New in the log: "), new_line).truncate(context.width))] if new_line else []
+    quote = [] if new_line is None else [_render_new_line(new_line, context)]
     rows += _render_cause(first, first.headline, context, _MAX_CAUSE_LINES - len(quote))
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in impact:
@@ -191,6 +194,12 @@ def render_diagnosis(
     if not is_busy:  # the step may be running
         rows += _render_step(diagnosis, context, offers_fix=offers_fix, new_count=new_count)
     return rows + _render_headlines(others, context, most)
+
+
+def _render_new_line(line: LoggedLine, context: RenderContext) -> Row:
+    """The line can be minutes older than the problem, so it needs its time."""
+    label = faint(f"  New in the log at {format_clock(line.at)}: ")
+    return Row(StyledLine(label, without_decoration(line.text)).truncate(context.width))
 
 
 def _render_step(diagnosis: Diagnosis, context: RenderContext, *, offers_fix: bool, new_count: int) -> list[Row]:
