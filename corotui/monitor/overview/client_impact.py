@@ -70,6 +70,9 @@ def _describe_services(ring: Ring) -> str:
     silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
+    if addresses := [address.name for service in wanted for address in service.disabled_addresses]:
+        names = format_list(addresses, most=_MAX_NAMES)
+        return f"Clients cannot connect through {names}, which {'are' if addresses[1:] else 'is'} disabled."
     if unwatched := _unwatched(ring, wanted):
         return f"Pacemaker does not monitor {format_list(unwatched, most=_MAX_NAMES)} now. {_UNKNOWN}"
     return f"{_describe_running(wanted)} {describe_coverage(ring)}".strip()

@@ -13,6 +13,7 @@ from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.failures import logged_quotes
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
+from corotui.monitor.pacemaker_checks.reasons import explain
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
@@ -70,6 +71,7 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     quotes = logged_quotes(view, resource, node)[:2]
     repairs = _MEMBER_REPAIRS if resource.has_members else _REPAIRS
     remedy = Remedy(f"repair the replication to {node}", manual=repairs[replica.state])
+    first: tuple[Remedy, ...] = ()
     from corotui.stack.replication.stored import databases_of  # a healthy cluster never needs it
 
     is_postgresql = any(database.resource == resource.name for database in databases_of(view.cib))
@@ -79,6 +81,9 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     elif replica.lacks_wal:
         why += " It cannot catch up. Once it is stopped, the doctor prints its repair."
         remedy = hold_remedy(view.state, resource, node)
+    elif replica.state is ReplicaState.DISCONNECTED and (address := _disabled_address(view, resource)):
+        why += f" {address.name} is disabled, and a standby that connects through it cannot reach its primary."
+        first = obstacle_remedies(view, address, explain(view, address).obstacles)
     return Finding(
         Severity.WARNING,
         STANDBY_UNFIT,
@@ -86,9 +91,19 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
         place=resource.name,
         why=why,
         evidence=tuple(Evidence(quote.text, node, quote.source) for quote in quotes),
-        remedies=(remedy,),
+        remedies=(*first, remedy),
         basis=REPORTED,
     )
+
+
+def _disabled_address(view: PacemakerView, resource: Resource) -> Resource | None:
+    """Return an address of the resource's primary that an operator has disabled."""
+    if resource.has_members:  # they replicate between the addresses of their nodes
+        return None
+    for service in view.state.services:
+        if resource in service.resources:
+            return next((address for address in service.disabled_addresses if address.is_off), None)
+    return None
 
 
 def _missing_instances(

@@ -12,7 +12,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
-from corotui.stack.pacemaker.agents import has_clients
+from corotui.stack.pacemaker.agents import has_clients, traits_of
 from corotui.stack.pacemaker.cib import REMOTE_AGENT
 from corotui.stack.pacemaker.resource import Resource
 
@@ -94,6 +94,12 @@ class PacemakerService:
     def misplaced(self) -> tuple[Resource, ...]:
         """The addresses that are running on another node than the primary."""
         return tuple(resource for resource in self.resources if resource.is_misplaced)
+
+    @property
+    def disabled_addresses(self) -> tuple[Resource, ...]:
+        """The addresses that the configuration keeps stopped."""
+        disabled = [resource for resource in self.resources if resource_state(resource) is ServiceState.DISABLED]
+        return tuple(resource for resource in disabled if traits_of(resource.agent).is_address)
 
     @property
     def lacks_successor(self) -> bool:

@@ -62,6 +62,7 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
 SQL
 """
 _REQUIRED = regex(r"\s*(?:ANY|FIRST)?\s*(\d+)\s*\(", re.IGNORECASE)
+_LISTED_NAME = regex(r'"([^"]*)"|([^\s,()"]+)')
 _NAME_LENGTH = 63  # PostgreSQL cuts application_name there
 _MAX_SILENCE = 45.0  # seconds; with the default timeouts, an idle connection has a message every 30 s
 _MAX_UNTIMED_LAG = 16 << 20  # bytes; one WAL segment
@@ -203,6 +204,14 @@ def _with_commits(replica: Replica, primary: _Server, sender: _Sender | None) ->
     candidates = {item.name for item in primary.senders if item.sync_state != "async" and item.state == "streaming"}
     spares = max(0, len(candidates) - _required_standbys(primary))
     return replace(replica, commits_wait=True, spares=spares, is_in_quorum=sender.sync_state == "quorum")
+
+
+def is_synchronous_candidate(node: str, synchronous_names: str) -> bool:
+    """True if synchronous_standby_names lists the standby on a node. PostgreSQL ignores the case of the names."""
+    method = _REQUIRED.match(synchronous_names)
+    listed = _LISTED_NAME.findall(synchronous_names, method.end() if method else 0)
+    names = {(quoted or plain).lower() for quoted, plain in listed}
+    return "*" in names or node.lower()[:_NAME_LENGTH] in names
 
 
 def _required_standbys(primary: _Server) -> int:

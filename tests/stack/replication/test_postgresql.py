@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from corotui.stack.replication.client import Reply
-from corotui.stack.replication.postgresql import PAF
+from corotui.stack.replication.postgresql import PAF, is_synchronous_candidate
 
 RECORDED = json.loads((Path(__file__).parents[2] / "fixtures/replication/postgresql.json").read_text())
 
@@ -132,3 +132,14 @@ def test_only_a_connection_with_recent_messages_is_a_sign_of_life(silence: float
 def test_suspension_on_either_node_is_reported(side: str) -> None:
     assert not answer().is_suspended
     assert answer(**{side: {"is_suspended": True}}).is_suspended
+
+
+@pytest.mark.parametrize(
+    ("names", "is_listed"),
+    [
+        *(("*", True), ("ANY 1 (*)", True), ('FIRST 1 ("Node2", node3)', True), ("db1,node2", True)),
+        *(("FIRST 1 (db2, db3)", False), ("node22", False), ('2 ("node2 old", b)', False), ("", False)),
+    ],
+)
+def test_synchronous_candidates_are_read_from_the_setting(names, is_listed):
+    assert is_synchronous_candidate("node2", names) == is_listed

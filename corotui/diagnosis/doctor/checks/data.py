@@ -21,10 +21,12 @@ from corotui.monitor.pacemaker_checks.findings import hold_finding
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
+from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.values import HOLD_PREFIX
 from corotui.stack.replication.layout import copy_obstacle
+from corotui.stack.replication.postgresql import is_synchronous_candidate
 from corotui.stack.replication.repair import (
     DataDamage,
     DataProblem,
@@ -404,7 +406,31 @@ def offer_release(context: DiagnosisContext, _: Sequence[Finding], finding: Find
         manual=f"Until you restore the setting, new writes exist only on {node}, and a failover loses them.",
         manual_commands=(suspension_command(primary),),
     )
+    if correction := _list_correction(context, primary):
+        return (correction, release)
     return (release, *finding.remedies)
+
+
+def _list_correction(context: DiagnosisContext, primary: StoredData) -> Remedy | None:
+    """Return the repair of a synchronous_standby_names that lists no standby of the cluster, if one is in sync."""
+    view = pacemaker_view(context)
+    if view is None:
+        return None
+    for member in view.state.members:
+        if member.name != primary.node and is_synchronous_candidate(member.name, primary.synchronous_names):
+            return None
+    in_sync = []
+    for resource in view.members(primary.database.resource):
+        in_sync += [name for name, replica in resource.replicas.items() if replica.state is ReplicaState.IN_SYNC]
+    if not in_sync:
+        return None
+    node = _node_of(context, primary).name
+    manual = (
+        f'On {node}, the setting is "{visible_line(primary.synchronous_names)}", which lists none of the standbys. '
+        "Correct it where it is set, in postgresql.conf or with ALTER SYSTEM, and run `SELECT pg_reload_conf()` in "
+        "psql. Check the setting on the other nodes too."
+    )
+    return Remedy(f"add {format_list(sorted(in_sync), most=3)} to synchronous_standby_names", node, manual=manual)
 
 
 def _suspensions(context: DiagnosisContext, view: PacemakerView | None) -> Iterator[Finding]:

@@ -1,0 +1,64 @@
+"""The first step for a fault of the replication whose cause is a setting. The primary is on node2."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.finding import Finding
+from corotui.cluster.model import Cluster, Node
+from corotui.diagnosis.doctor.checks.data import offer_release
+from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.monitor.health import cluster_health
+from corotui.monitor.model import Ring
+from corotui.monitor.overview.client_impact import describe_impact
+from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.stack.facts.model import NodeFacts
+from corotui.stack.pacemaker.redundancy import with_redundancy
+from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
+from corotui.stack.pacemaker.resource import Resource
+from tests.support import console_states, overviews
+from tests.support.overviews import DB, POWER, VIP
+from tests.support.states import NAMES, NOW
+from tests.support.stored_data import PAF, stored
+
+
+def ring_with(state: ReplicaState, address: Resource = VIP, *, blocks_writes: bool = False) -> Ring:
+    ring = overviews.with_services(DB, address, POWER).ring
+    standby = Replica(state, source=ReplicaSource.POSTGRESQL, taken_at=NOW)
+    answers = {"node1": standby, "node2": Replica(blocks_writes=blocks_writes), "node3": standby}
+    status = with_redundancy(ring.pacemaker, ring.cib, {("pgsql", DB.serving): answers})
+    return with_pacemaker(console_states.ring().ring, status, ring.cib)
+
+
+def finding_of(ring: Ring, code: str) -> Finding:
+    return next(finding for finding in ring.findings if finding.code == code)
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+def test_disabled_address_is_in_the_effect_and_the_step_for_disconnected_standbys(is_disabled: bool) -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, replace(VIP, nodes=(), is_off=True) if is_disabled else VIP)
+    impact = describe_impact(ring, cluster_health(ring), has_pacemaker=True, has_outage=False)
+    step = finding_of(ring, "resource-standby-unfit").remedies[0]
+    assert (VIP.name in impact, VIP.name in step.manual) == (is_disabled, is_disabled)
+
+
+@pytest.mark.parametrize(
+    ("names", "state", "has_commands"),
+    [
+        ("FIRST 1 (db1, db3)", ReplicaState.IN_SYNC, [False, True]),
+        ("node2", ReplicaState.IN_SYNC, [False, True]),
+        ("FIRST 1 (db1, db3)", ReplicaState.DISCONNECTED, [True, False]),
+        ("ANY 3 (*)", ReplicaState.IN_SYNC, [True, False]),
+    ],
+)
+def test_wrong_list_of_standbys_is_corrected_before_it_is_given_up(names, state, has_commands) -> None:
+    ring = ring_with(state, blocks_writes=True)
+    primary = replace(stored("promoted", "node2", replace(PAF, resource="pgsql")), synchronous_names=names)
+    nodes = [NodeEvidence(name=view.name, facts=NodeFacts(view.name, 0.0), view=view) for view in ring.nodes]
+    nodes[1] = replace(nodes[1], pacemaker=ring.pacemaker, scheduler_input=ring.cib, stored=(primary,))
+    context = build_context(Cluster("db", tuple(Node(name, name) for name in NAMES)), nodes, None)
+    remedies = offer_release(context, (), finding_of(ring, "writes-blocked"))
+    assert [bool(remedy.manual_commands) for remedy in remedies] == has_commands
