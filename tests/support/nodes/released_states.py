@@ -1,8 +1,9 @@
 """Record the data that later versions must be able to read: cluster directories, a report and JSON output.
 
     corotui practice up --installed --yes --directory /srv/db
-    unshare --uts sh -c 'hostname bastion; python -m tests.support.nodes.released_states practice VERSION'
+    unshare --uts sh -c 'hostname bastion; python -m tests.support.nodes.released_states practice FOLDER'
 
+FOLDER is tests/released/VERSION, which must not exist yet.
 The nodes must have corosync installed but not configured. The recordings contain the directory path, the host name and
 the kernel version, so all three get neutral values. No key of the practice cluster is copied.
 """
