@@ -278,6 +278,7 @@ async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     await camera.press("enter")
     await camera.press("y")
     await camera.until(lambda _: "The set-up is complete" in camera.screen)
+    await camera.until(lambda state: _troubles(state) == set())
     await camera.take("setup-complete")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,10 +20,15 @@ _SHORTEST_PAUSE = 30.0  # seconds between two queries; a loop can have a new foc
 class NewLineWatch:
     """Queries the nodes only when `update` is called, and at most once for each diagnosis."""
 
-    def __init__(self, console: Session, count: int) -> None:
-        """`count` is the number of lines that the screen has room for."""
+    def __init__(self, console: Session, count: int, *, only_recent: bool = False) -> None:
+        """`count` is the number of lines that the screen has room for.
+
+        With `only_recent`, a problem whose beginning is unknown gets no lines from long before its first diagnosis.
+        """
         self._console = console
         self._count = count
+        self._only_recent = only_recent
+        self._noticed_at = 0.0
         self._name = f"new-lines-{count}"
         self._diagnosis: Diagnosis | None = None
         self._queried: Diagnosis | None = None
@@ -40,6 +46,8 @@ class NewLineWatch:
         if diagnosis is not self._diagnosis:
             from corotui.diagnosis.doctor.log_focus import diagnosis_focus
 
+            if diagnosis is not None and (self._diagnosis is None or diagnosis.symptoms != self._diagnosis.symptoms):
+                self._noticed_at = diagnosis.at
             self._diagnosis = diagnosis
             self.focus = None if diagnosis is None else diagnosis_focus(diagnosis)
         if self.excerpt is not None and self.excerpt.focus != self.focus:
@@ -55,9 +63,14 @@ class NewLineWatch:
             self._console.background.start_watch(self._name, partial(self._query, diagnosis, self.focus))
 
     async def _query(self, diagnosis: Diagnosis, focus: LogFocus) -> None:
+        from corotui.diagnosis.log_context.focus import LEAD
         from corotui.diagnosis.log_context.text import first_few
 
         self.excerpt = await self._console.workflow.logs.new_lines(focus)
         quoted = " ".join(problem.what for problem in diagnosis.problems[:1])
-        self.lines = first_few(self.excerpt, self._count, quoted).lines
+        candidates = self.excerpt
+        if self._only_recent and focus.at is None:
+            recent = [item for item in candidates.lines if item.line.at >= self._noticed_at - LEAD]
+            candidates = replace(candidates, lines=tuple(recent))
+        self.lines = first_few(candidates, self._count, quoted).lines
         self._console.request_frame()

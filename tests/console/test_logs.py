@@ -113,6 +113,17 @@ async def test_unknown_problem_shows_its_effect_its_cause_a_new_line_and_the_key
         assert "Press o" in step
 
 
+@pytest.mark.parametrize(("age", "is_quoted"), [(100, True), (400, False)])
+async def test_overview_quotes_no_old_line_for_a_problem_without_a_time(monkeypatch, age: int, is_quoted: bool) -> None:
+    monkeypatch.setattr(FakeLogs, "new", (NewLine(replace(WAITING, at=NOW - age)),))
+    state = diagnosed_state()
+    ring = replace(state.ring, cib=replace(state.ring.cib, failures=()))
+    state = replace(state, ring=ring, diagnosis=replace(state.diagnosis, ring=ring, symptoms=symptoms_of(ring)))
+    async with console(state) as ui:
+        await ui.until(lambda: "Press o" in ui.words)
+        assert (WAITING.text in ui.words) == is_quoted
+
+
 async def test_doctor_shows_the_last_diagnosis_with_its_age_while_it_examines_the_nodes() -> None:
     async with console(diagnosed_state()) as ui:
         ui.workflow.gate = asyncio.Event()

@@ -80,7 +80,7 @@ class OverviewPane(ClusterPane):
         self._grid: tuple[object, list[Row]] = (None, [])
         """The rows of the grid, with everything that they were rendered from."""
         self._timeline: TimelineView | None = None
-        self._new_lines = NewLineWatch(console, 1)
+        self._new_lines = NewLineWatch(console, 1, only_recent=True)
         self._down: set[str] = set()
         self._has_new_outage = False
         self._has_causes = False
