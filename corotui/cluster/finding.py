@@ -201,6 +201,8 @@ class Remedy:
     """True if it only says where to look, or to remove whatever a message reports."""
     needs_search: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if its title names no cause, so that the operator has to find one first."""
+    enables: bool = field(default=False, compare=False, metadata=NOT_STORED)
+    """True if it enables a resource that an operator has disabled."""
     backup_advice: str = field(default="", metadata=NOT_STORED)
     """Only for a remedy that saves what the other remedies could destroy: what to do if it fails."""
     withheld: Remedy | None = field(default=None, compare=False, metadata=NOT_STORED)
@@ -321,6 +323,8 @@ class Finding:
     """The only links that it concerns. Empty if it concerns all of them, or if that is unknown."""
     is_dormant: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if the check knows that this has no effect now."""
+    may_be_over: bool = field(default=False, compare=False, metadata=NOT_STORED)
+    """True if the part works at the moment, and only the past suggests that it will fail again."""
     at: float | None = field(default=None, compare=False, metadata=NOT_STORED)
     """When it last happened, if it is about an event."""
     disturbs: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)

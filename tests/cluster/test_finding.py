@@ -70,6 +70,7 @@ def test_finding_json_contains_all_fields() -> None:
         "breaks",
         "links",
         "is_dormant",
+        "may_be_over",
         "at",
         "disturbs",
         "overdue_in",
@@ -87,5 +88,6 @@ def test_finding_json_contains_all_fields() -> None:
         "backup_advice",
         "is_general",
         "needs_search",
+        "enables",
     }
     assert document["remedies"][0]["consequence"] == "none. Run false."

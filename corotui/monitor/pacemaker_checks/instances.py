@@ -13,7 +13,7 @@ from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.failures import logged_quotes
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
-from corotui.monitor.pacemaker_checks.reasons import explain
+from corotui.monitor.pacemaker_checks.placement import enabling_remedies
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
@@ -83,7 +83,7 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
         remedy = hold_remedy(view.state, resource, node)
     elif replica.state is ReplicaState.DISCONNECTED and (address := _disabled_address(view, resource)):
         why += f" {address.name} is disabled, and a standby that connects through it cannot reach its primary."
-        first = obstacle_remedies(view, address, explain(view, address).obstacles)
+        first = enabling_remedies(view, address)
     return Finding(
         Severity.WARNING,
         STANDBY_UNFIT,

@@ -284,7 +284,7 @@ def _remedies(
             yield Remedy(f"repair {subject} on {obstacle.node}", manual=manual)
         case ObstacleKind.DISABLED:
             manual = f"If the resource should run, run `{delete_meta(subject, 'target-role')}` on {state.asked}."
-            yield Remedy(f"enable {subject or 'the resources'}", manual=manual)
+            yield Remedy(f"enable {subject or 'the resources'}", manual=manual, enables=True)
         case ObstacleKind.ATTRIBUTE_RULE if target := _unreachable_target(view, obstacle):
             if obstacle is obstacles[0]:
                 manual = (

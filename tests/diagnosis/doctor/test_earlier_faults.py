@@ -27,7 +27,7 @@ from tests.support.recorded_evidence import RecordedNode, cut_off, findings, rem
 from tests.support.stability import failed_link, with_past
 
 Nodes = dict[str, RecordedNode]
-FLAPS = Finding(Severity.WARNING, "link-flaps", "Link 1 keeps failing.", "node2", links=(1,), basis=SEEN)
+FLAPS = Finding(Severity.WARNING, "link-flaps", "It keeps failing.", "node2", links=(1,), may_be_over=True, basis=SEEN)
 
 
 async def context_with(nodes: Nodes, *disturbances: Disturbance) -> DiagnosisContext:
@@ -67,7 +67,7 @@ async def test_flapping_link_beside_a_stopped_node_is_only_a_warning(nodes: Node
     nodes["node3"].stopped()
     remove_from_ring(nodes)
     (found,) = links_flap(await context_with(nodes, *flaps("node2")))
-    assert (found.node, found.severity) == ("node2", Severity.WARNING)
+    assert (found.node, found.severity, found.may_be_over) == ("node2", Severity.WARNING, True)
 
 
 async def test_link_that_is_up_now_is_not_blamed_for_nodes_that_are_apart(nodes: Nodes) -> None:
@@ -111,6 +111,35 @@ async def test_pause_does_not_explain_an_absence_that_began_after_it(nodes, left
     node = replace(node, journal=(), log=(), view=replace(node.view, last_pause=((node.now - 40) * 1000, 20.0)))
     node = replace(node, view=replace(node.view, taken_at=time.time()))
     assert [finding.is_dormant for finding in scheduling_pause(context, node)] == [is_dormant]
+
+
+async def pause_of(nodes: Nodes, age: float) -> Finding:
+    context = await context_with(nodes)
+    node = context.node("node3")
+    node = replace(node, journal=(), log=(), view=replace(node.view, last_pause=((node.now - age) * 1000, 4.5)))
+    (found,) = scheduling_pause(context, node)
+    return replace(found, node=node.name)
+
+
+@pytest.mark.parametrize("is_found_later", [False, True])
+@pytest.mark.parametrize("code", ["resource-standby-unfit", "link-down", "constraint-left-over"])
+async def test_pause_that_is_over_ranks_below_a_present_problem(nodes, code: str, is_found_later: bool) -> None:
+    earlier = [await pause_of(nodes, 45)]
+    if is_found_later:
+        earlier = assess_findings(earlier)
+    present = Finding(Severity.WARNING, code, "It is broken.", "node1", basis=SEEN)
+    found = assess_findings([*earlier, present])
+    assert [(item.code, item.role) for item in found] == [(code, Role.PROBLEM), ("scheduling-pause", Role.RISK)]
+
+
+async def test_pause_that_is_over_is_the_problem_if_there_is_no_other(nodes: Nodes) -> None:
+    assert [item.role for item in assess_findings([await pause_of(nodes, 45)])] == [Role.PROBLEM]
+
+
+async def test_pause_that_has_just_ended_ranks_above_its_possible_effects(nodes: Nodes) -> None:
+    departures = Finding(Severity.WARNING, "restarts", "It keeps leaving.", "node3", basis=SEEN)
+    first, _ = assess_findings([await pause_of(nodes, 15), departures])
+    assert (first.code, first.role) == ("scheduling-pause", Role.PROBLEM)
 
 
 @pytest.mark.parametrize(("code", "severity"), [("conf-differs", Severity.WARNING), ("no-carrier", Severity.ERROR)])

@@ -6,13 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.finding import Finding
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Cluster, Node
+from corotui.diagnosis.doctor.advise.next_step import guide
+from corotui.diagnosis.doctor.checks.client_ports import failed_probes
 from corotui.diagnosis.doctor.checks.data import offer_release
-from corotui.diagnosis.doctor.collect.context import build_context
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.health import cluster_health
-from corotui.monitor.model import Ring
+from corotui.monitor.model import ClientAttempt, Ring
 from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.stack.facts.model import NodeFacts
@@ -23,6 +26,8 @@ from tests.support import console_states, overviews
 from tests.support.overviews import DB, POWER, VIP
 from tests.support.states import NAMES, NOW
 from tests.support.stored_data import PAF, stored
+
+DISABLED_VIP = replace(VIP, nodes=(), is_off=True)
 
 
 def ring_with(state: ReplicaState, address: Resource = VIP, *, blocks_writes: bool = False) -> Ring:
@@ -37,9 +42,32 @@ def finding_of(ring: Ring, code: str) -> Finding:
     return next(finding for finding in ring.findings if finding.code == code)
 
 
+def context_of(ring: Ring, **evidence: object) -> DiagnosisContext:
+    """`evidence` is that of the primary's node."""
+    nodes = [NodeEvidence(name=view.name, facts=NodeFacts(view.name, 0.0), view=view) for view in ring.nodes]
+    nodes[1] = replace(nodes[1], pacemaker=ring.pacemaker, scheduler_input=ring.cib, **evidence)
+    return build_context(Cluster("db", tuple(Node(name, name) for name in NAMES)), nodes, None)
+
+
+@pytest.mark.parametrize(("code", "severity"), [("link-down", Severity.WARNING), ("writes-blocked", Severity.ERROR)])
+def test_enabling_the_address_precedes_the_steps_for_a_link_and_for_blocked_writes(code, severity) -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP)
+    other = Finding(severity, code, "It is broken.", remedies=(Remedy("repair it", manual="Repair it."),), basis=SEEN)
+    unfit = finding_of(ring, "resource-standby-unfit")
+    assert guide(context_of(ring), [other, unfit], cluster_health(ring)).finding == unfit
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+def test_step_for_a_failed_probe_is_to_enable_the_only_address(is_disabled: bool) -> None:
+    ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)
+    attempt = ClientAttempt("TCP port 5432", "timed out")
+    (found,) = failed_probes(context_of(ring, clients={ring.pacemaker.service_of(DB).name: attempt}))
+    assert (found.remedies[0].enables, VIP.name in found.why) == (is_disabled, is_disabled)
+
+
 @pytest.mark.parametrize("is_disabled", [False, True])
 def test_disabled_address_is_in_the_effect_and_the_step_for_disconnected_standbys(is_disabled: bool) -> None:
-    ring = ring_with(ReplicaState.DISCONNECTED, replace(VIP, nodes=(), is_off=True) if is_disabled else VIP)
+    ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP if is_disabled else VIP)
     impact = describe_impact(ring, cluster_health(ring), has_pacemaker=True, has_outage=False)
     step = finding_of(ring, "resource-standby-unfit").remedies[0]
     assert (VIP.name in impact, VIP.name in step.manual) == (is_disabled, is_disabled)
@@ -57,8 +85,5 @@ def test_disabled_address_is_in_the_effect_and_the_step_for_disconnected_standby
 def test_wrong_list_of_standbys_is_corrected_before_it_is_given_up(names, state, has_commands) -> None:
     ring = ring_with(state, blocks_writes=True)
     primary = replace(stored("promoted", "node2", replace(PAF, resource="pgsql")), synchronous_names=names)
-    nodes = [NodeEvidence(name=view.name, facts=NodeFacts(view.name, 0.0), view=view) for view in ring.nodes]
-    nodes[1] = replace(nodes[1], pacemaker=ring.pacemaker, scheduler_input=ring.cib, stored=(primary,))
-    context = build_context(Cluster("db", tuple(Node(name, name) for name in NAMES)), nodes, None)
-    remedies = offer_release(context, (), finding_of(ring, "writes-blocked"))
+    remedies = offer_release(context_of(ring, stored=(primary,)), (), finding_of(ring, "writes-blocked"))
     assert [bool(remedy.manual_commands) for remedy in remedies] == has_commands

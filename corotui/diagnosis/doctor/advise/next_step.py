@@ -110,7 +110,7 @@ def _urgency(finding: Finding, *, is_forced: bool, is_quorate: bool, may_be_spli
         return listed
     if listed is not None and listed not in _CONDITIONAL:
         return listed
-    if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes:
+    if finding.severity is Severity.ERROR or PacemakerChange.END_STANDBY in changes or finding.remedies[0].enables:
         return Urgency.ERROR
     return Urgency.WARNING
 

@@ -11,7 +11,7 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
    finding breaks nothing, a fault of one link nothing on another link, and a warning has cost no node its membership.
    Quorum survives most faults, so only a finding about its loss breaks what depends on it.
 5. A finding that nothing explains is a problem if it is an error or a symptom, or if it explains one. Otherwise it is
-   a risk. So is a flapping link that explains nothing now, while there is another problem.
+   a risk. So is a fault that may be over and explains nothing now, while there is another problem.
 6. An explained finding is left out, because the repair of its cause ends it too. It stays as an effect if the operator
    must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident. It also stays
    if it has a specific fix, and its cause has none.
@@ -122,18 +122,22 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
             assessed.append(replace(finding, role=Role.EFFECT, cause=root.key))
     if has_new_error:  # a warning that has become an error can explain more
         return assess_findings(assessed, keeps_all=keeps_all)
-    # An earlier assessment has already left out the effects of the findings that have a role.
-    without_effect = {item.key for index, item in enumerate(ranked) if item.role is None and index not in explained}
+    without_effect = set()
+    for index, finding in enumerate(ranked):
+        # An earlier assessment has already left out the effects of the findings that have a role.
+        may_hide_effects = finding.role is not None and bool(_broken_by(finding))
+        if index not in explained and not may_hide_effects:
+            without_effect.add(finding.key)
     return sorted(_behind_present_problems(assessed, without_effect), key=_position)
 
 
 def _behind_present_problems(findings: Sequence[Finding], without_effect: Container[FindingKey]) -> Sequence[Finding]:
-    """A link that is up between its failures may have been repaired, so it must not outrank what is broken now."""
+    """A pause that has ended, or a link that is up between its failures, must not outrank what is broken now."""
     waiting = []
     others = []
     for finding in findings:
-        is_flapping = _part(finding) is Part.LINK_STABILITY and finding.severity is Severity.WARNING
-        if is_flapping and finding.role is Role.PROBLEM and finding.key in without_effect:
+        is_minor = finding.may_be_over and finding.severity is Severity.WARNING
+        if is_minor and finding.role is Role.PROBLEM and finding.key in without_effect:
             waiting.append(replace(finding, role=Role.RISK, is_dormant=True))
         else:
             others.append(finding)

@@ -15,6 +15,7 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_na
 from corotui.diagnosis.doctor.collect.listeners import TcpListener
 from corotui.monitor.model import ClientAttempt
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
+from corotui.monitor.pacemaker_checks.placement import enabling_remedies
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.services.checks import check_findings
 from corotui.monitor.services.probes import probe_findings
@@ -31,10 +32,28 @@ def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
 
     For a probe, `status` only warns, because it cannot look for the cause.
     """
-    yield from check_findings(result for node in context.nodes for result in node.checks)
+    for finding in check_findings(result for node in context.nodes for result in node.checks):
+        yield _with_disabled_address(context, finding)
     attempts = _attempts(context)
     for finding in probe_findings(attempts):
-        yield replace(finding, severity=Severity.ERROR) if attempts[finding.place].is_outage else finding
+        severity = Severity.ERROR if attempts[finding.place].is_outage else finding.severity
+        yield _with_disabled_address(context, replace(finding, severity=severity))
+
+
+def _with_disabled_address(context: DiagnosisContext, finding: Finding) -> Finding:
+    """Return a failed test of a service. If no address is left for its clients, the first step is to enable one."""
+    view = pacemaker_view(context)
+    if view is None:
+        return finding
+    for service in view.state.services:
+        if Subject(Part.SERVICE, service.name) not in finding.about:
+            continue
+        has_address = any(traits_of(resource.agent).is_address and resource.nodes for resource in service.resources)
+        disabled = [address for address in service.disabled_addresses if address.is_off]
+        if disabled and not has_address:
+            why = f"{disabled[0].name} is disabled, so nothing can connect through it. {finding.why}"
+            return replace(finding, why=why, remedies=(*enabling_remedies(view, disabled[0]), *finding.remedies))
+    return finding
 
 
 def _attempts(context: DiagnosisContext) -> dict[str, ClientAttempt]:

@@ -164,6 +164,7 @@ def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
         about=subjects_on(ends, Part.LINK_STABILITY),
         breaks=subjects_on([finding.node or "" for finding in down_now], Part.INTERFACE),
         links=() if link.link is None else (link.link,),
+        may_be_over=severity is not Severity.ERROR,
         basis=REPORTED,
     )
 

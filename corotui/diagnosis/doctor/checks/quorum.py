@@ -55,6 +55,7 @@ from corotui.stack.messages import last_line, matches_entry
 _RESTART_WINDOW = 60.0  # seconds
 _STOP_DURATION = 5.0  # seconds from the request to stop corosync until the node has left
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
+_AFTERMATH = 30.0  # seconds for which a pause can be the reason why links, memberships and resources are recovering
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
 """Explains wait_for_all to the user.
@@ -249,6 +250,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
         is_dormant=_has_left_since(context, node.name, at / 1000 - node.clock_offset),
+        may_be_over=node.now - at / 1000 > _AFTERMATH,
         basis=basis,
     )
 
