@@ -12,6 +12,7 @@ from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
+from corotui.stack.logs.own_changes import change_in_progress
 
 _SIMPLE_KINDS = {
     LogKind.SUDO_COMMAND: LoggedChangeKind.COMMAND,
@@ -27,7 +28,6 @@ _SAME_CHANGE = 3.0  # seconds within which all nodes log a change, and a command
 _INSTALLATION = 30.0  # seconds in which a package changes files
 _BOOTING = 60.0  # seconds in which a boot starts units and rewrites files
 _LONGEST_START = 90.0  # systemd's default timeout
-_LONGEST_CHANGE = 3600.0  # seconds; a change by corotui that was killed logs no end
 _MAX_SETTINGS = 4
 
 
@@ -83,13 +83,7 @@ def _daemon_starts(index: EventIndex) -> Iterator[LogEvent]:
 def corotui_change(index: EventIndex, node: str, at: float) -> LogEvent | None:
     """Return the line with which corotui began the change that was in progress on a node, if there is one."""
     latest = index.latest((LogKind.COROTUI_CHANGE, LogKind.BOOT), node, at)
-    if latest is not None and latest.action == "begin" and at - latest.at <= _LONGEST_CHANGE:
-        return latest
-    # The lock logs in the background, so its line can follow the first step.
-    for event in index.find((LogKind.COROTUI_CHANGE,), at, at + 2, node):
-        if event.action == "begin" and event.at - at <= 1 + event.line.resolution:
-            return event
-    return None
+    return change_in_progress(at, latest, index.find((LogKind.COROTUI_CHANGE,), at, at + 2, node))
 
 
 def _change(

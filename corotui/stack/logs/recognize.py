@@ -36,9 +36,9 @@ def lines_of_kind(lines: Iterable[str], *kinds: LogKind) -> Iterator[tuple[str, 
             yield line, event
 
 
-def message_event(program: str, text: str) -> LogEvent | None:
+def message_event(program: str, text: str, *, at: float = 0.0) -> LogEvent | None:
     """Return the event of a message without its time and tag."""
-    return parse_event(LogLine(0.0, "", program, text))
+    return parse_event(LogLine(at, "", program, text))
 
 
 def diagnostic_event(program: str, text: str) -> LogEvent | None:

@@ -151,3 +151,8 @@ async def test_loop_continues_if_its_timer_has_been_started_again() -> None:
         return [job(at), *restart(at), stop, f"switch {at + 3} heal.timer Started heal.timer - A timer."]
 
     assert loops(await assess([25, 5], lines_at, more=TIMERS))
+
+
+async def test_stop_is_part_of_a_change_whose_first_line_is_logged_late() -> None:
+    found = await assess([140, 95, 50, 5], lambda at: [*restart(at), change(at + 1, "begin"), change(at + 4, "end")])
+    assert loops(found) == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
 
@@ -12,6 +13,8 @@ from corotui.cluster.text import lines_of
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection
 from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.model import LogEvent
+from corotui.stack.logs.own_changes import change_in_progress
 from corotui.stack.logs.recognize import message_event
 
 RUNS_SECTION = r"""
@@ -52,7 +55,7 @@ daemon_runs() {
 section daemon-runs daemon_runs
 """
 _RUN = regex(r"(\d{1,12}) (corosync|pacemaker)\.service (.*)")
-_OWN_LINE = regex(r"\d{1,12} - (corotui .*)")
+_OWN_LINE = regex(r"(\d{1,12}) - (corotui .*)")
 _JOB = regex(r"job (\d{1,12}) (?:([\w:.@\\-]+\.service) Start.*|- .* CMD \( *(.*)\))")
 _TIMER_SWITCH = regex(r"switch (\d{1,12}) ([\w:.@\\-]+)\.timer (.*)")
 _LOG = regex(r"log (corosync|pacemaker) (.*)")
@@ -118,10 +121,11 @@ def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
 def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
     started: dict[str, float] = {}
     ended = set()
-    is_changing = False
+    previous = None
+    following = deque(filter(None, map(_own_change, lines)))
     for line in lines:
-        if action := _change_action(line):
-            is_changing = action != "end"
+        if _own_change(line):
+            previous = following.popleft()
         match = _RUN.fullmatch(line)
         if match is None:
             continue
@@ -136,17 +140,18 @@ def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
             started[daemon] = at
         elif event.kind in (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED) and daemon not in ended:
             ended.add(daemon)  # a daemon that fails during its stop has still been stopped
+            is_changing = change_in_progress(at, previous, following) is not None
             by_corotui = is_changing and event.kind is LogKind.UNIT_STOPPING
             yield DaemonEnd(daemon, at, started.pop(daemon, None), event.detail, by_corotui)
 
 
-def _change_action(line: str) -> str:
-    """Return the action if this is a line with which corotui's lock announces a change, and otherwise ""."""
+def _own_change(line: str) -> LogEvent | None:
+    """Return the event if this is a line with which corotui's lock announces a change."""
     match = _OWN_LINE.fullmatch(line)
-    event = message_event("corotui", match[1]) if match else None
+    event = message_event("corotui", match[2], at=float(match[1])) if match else None
     if event is None or event.kind is not LogKind.COROTUI_CHANGE:
-        return ""
-    return event.action
+        return None
+    return event
 
 
 def _jobs(lines: Sequence[str]) -> Iterator[StartedJob]:
