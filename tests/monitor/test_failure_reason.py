@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from corotui.monitor.pacemaker_checks.failures import failure_reason
+from corotui.monitor.pacemaker_checks.failures import failure_reason, failure_verb
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.cib import Cib
@@ -26,3 +26,8 @@ def test_clean_end_of_a_unit_is_not_quoted_for_a_timeout(timed_out: bool) -> Non
     hosts = {"node1": PacemakerHost(resource_logs={"orders": (ENDED,)})}
     reason = failure_reason(PacemakerView(state, cib, SchedulerOutput(), hosts, NOW), resource, failure)
     assert bool(reason) is not timed_out
+
+
+def test_nodes_that_measure_one_timeout_differently_get_the_same_verb() -> None:
+    failures = [AgentAction("db", "node1", "start", seconds=seconds, timed_out=True) for seconds in (9.998, 10.004)]
+    assert len(set(map(failure_verb, failures))) == 1

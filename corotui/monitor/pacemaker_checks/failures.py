@@ -217,7 +217,8 @@ def failure_verb(failure: AgentAction) -> str:
     limit = re.search(r"within (\S+)", failure.reason)
     if limit:
         return f"timed out after {limit[1]}"
-    return f"timed out after {format_duration(failure.seconds)}" if failure.seconds else "timed out"
+    seconds = round(failure.seconds, 1)  # the nodes measure the same timeout as 9.998 s and as 10.004 s
+    return f"timed out after {format_duration(seconds)}" if seconds else "timed out"
 
 
 def failure_evidence(view: PacemakerView, resource: Resource, failures: Sequence[AgentAction]) -> Iterator[Evidence]:
