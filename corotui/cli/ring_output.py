@@ -19,7 +19,12 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, make_overview
 from corotui.monitor.overview.text import describe_health, describe_votes
-from corotui.monitor.services.coverage import HOW_TO_ADD, describe_no_failure, describe_untested_clients
+from corotui.monitor.services.coverage import (
+    HOW_TO_ADD,
+    describe_disabled_addresses,
+    describe_no_failure,
+    describe_untested_clients,
+)
 from corotui.stack.pacemaker.releases import describe_untested
 
 
@@ -41,7 +46,8 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Seq
     summary += [*textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring), *stability]
     if ring.pacemaker and (untested := describe_untested(ring.pacemaker.version)):
         summary.append(untested)
-    summary += textwrap.wrap(_describe_untested_clients(ring, overview), context.width)
+    clients = describe_disabled_addresses(ring) or _describe_untested_clients(ring, overview)
+    summary += textwrap.wrap(clients, context.width)
     tables = _overview_lines(ring, overview, context, out.verbose)
     render_rest = render_quorum_services if tables and not out.verbose else render_membership
     rows = render_rest(ring, context)

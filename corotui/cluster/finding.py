@@ -415,11 +415,16 @@ def has_better_fix(effect: Finding, findings: Sequence[Finding]) -> bool:
 def in_brief(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Return a diagnosis without what only -v shows. Beside a problem, notes, risks and the past are headlines."""
     has_error = worst_severity(findings) is Severity.ERROR
-    has_problem = any(finding.role is Role.PROBLEM for finding in findings)
+    problems = [finding for finding in findings if finding.role is Role.PROBLEM]
+    aside = []
+    if problems:
+        aside.append(Role.PAST)
+    if not all(problem.may_be_over for problem in problems):  # otherwise a note may be all that is wrong now
+        aside.append(Role.RISK)
     brief = []
     advised: set[Remedy] = set()
     for finding in findings:
-        is_aside = has_problem and finding.role in (Role.RISK, Role.PAST) and finding.severity is not Severity.ERROR
+        is_aside = finding.role in aside and finding.severity is not Severity.ERROR
         if is_aside or (has_error and finding.severity is Severity.INFO):
             brief.append(headline_of(finding))
         elif finding.code == UNEXPLAINED:

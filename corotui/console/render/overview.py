@@ -30,7 +30,11 @@ from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
-from corotui.monitor.services.coverage import describe_no_failure, describe_untested_clients
+from corotui.monitor.services.coverage import (
+    describe_disabled_addresses,
+    describe_no_failure,
+    describe_untested_clients,
+)
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin
 from corotui.stack.logs.last_errors import without_decoration
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -88,6 +92,9 @@ def render_problems(
         if not (rows or is_busy):  # otherwise the services are stale or changing
             rows += _render_impact(ring, context)
         rows += findings + ([] if failover or is_busy else context.note(_advice(overview, context), first="  "))
+    elif not (rows or is_busy) and (disabled := describe_disabled_addresses(ring)):
+        rows += context.text(disabled, style="needs", first=mark("needs"))
+        rows += context.note(_ASK_DOCTOR, first="  ")
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))

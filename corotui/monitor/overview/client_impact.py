@@ -10,7 +10,13 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import OverviewNode, overview_nodes
 from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
 from corotui.monitor.services.check_result import failing_services
-from corotui.monitor.services.coverage import HOW_TO_ADD, describe_coverage, passing_services, untested_services
+from corotui.monitor.services.coverage import (
+    HOW_TO_ADD,
+    describe_coverage,
+    describe_disabled_addresses,
+    passing_services,
+    untested_services,
+)
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
@@ -56,6 +62,8 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
 
 def describe_tested_clients(ring: Ring) -> str:
     """Return what a diagnosis without a problem knows about the clients, or "" if there are no services."""
+    if disabled := describe_disabled_addresses(ring):
+        return disabled
     advice = HOW_TO_ADD if untested_services(ring) else ""
     return f"{describe_coverage(ring)} {advice}".strip()
 
@@ -70,9 +78,8 @@ def _describe_services(ring: Ring) -> str:
     silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
-    if addresses := [address.name for service in wanted for address in service.disabled_addresses]:
-        names = format_list(addresses, most=_MAX_NAMES)
-        return f"Clients cannot connect through {names}, which {'are' if addresses[1:] else 'is'} disabled."
+    if disabled := describe_disabled_addresses(ring):
+        return disabled
     if unwatched := _unwatched(ring, wanted):
         return f"Pacemaker does not monitor {format_list(unwatched, most=_MAX_NAMES)} now. {_UNKNOWN}"
     return f"{_describe_running(wanted)} {describe_coverage(ring)}".strip()

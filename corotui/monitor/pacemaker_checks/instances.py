@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import HealthKind, pacemaker_problems
 from corotui.monitor.pacemaker_checks.codes import FAILED, INSTANCE_MISSING, NO_FAILOVER, STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.disabled_addresses import enabling_remedies
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.failures import logged_quotes
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
-from corotui.monitor.pacemaker_checks.placement import enabling_remedies
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
@@ -78,6 +79,9 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
         why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."
         remedy = hold_remedy(view.state, resource, node)
+    elif replica.state is ReplicaState.BEHIND and is_postgresql:
+        resume = "If its replay is paused, and the pause is no longer needed, run `SELECT pg_wal_replay_resume()`"
+        remedy = replace(remedy, manual=f"{resume} in psql on {node}. Otherwise look for a lock or for overload.")
     elif replica.lacks_wal:
         why += " It cannot catch up. Once it is stopped, the doctor prints its repair."
         remedy = hold_remedy(view.state, resource, node)
@@ -152,7 +156,15 @@ def _replication_states(state: Pacemaker) -> Iterator[Finding]:
         for reason in dict.fromkeys(item.detail for item in resource.replicas.values() if item.is_unanswered):
             what = f"The replication of {name} is unknown, because {reason}."
             why = "The software may be hung or overloaded. A switchover needs --allow-finding data-loss."
-            yield Finding(Severity.WARNING, "replication-unknown", what, place=name, why=why, basis=SEEN)
+            silent = [node for node, replica in resource.replicas.items() if replica.is_unanswered]
+            manual = (
+                f"Connect to {name} with its own client on {format_list(silent, most=4)}, and on its primary. Repair "
+                "the client or the server that fails. Until then, a fault of the replication can go unnoticed."
+            )
+            remedies = (Remedy(f"find out why {name} cannot be queried", manual=manual, is_general=True),)
+            yield Finding(
+                Severity.WARNING, "replication-unknown", what, place=name, why=why, remedies=remedies, basis=SEEN
+            )
         for node, replica in resource.replicas.items():
             if replica.state is ReplicaState.CATCHING_UP:
                 what = f"{name} on {node} is catching up."

@@ -12,7 +12,6 @@ from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY
 from corotui.monitor.pacemaker_checks.corrections import remount_step, role_step
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
-from corotui.monitor.pacemaker_checks.reasons import explain
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.stack.logs.quotes import KERNEL_LOG
 from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
@@ -53,11 +52,6 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
             breaks=(Subject(Part.SERVICE, view.state.service_of(resource).name),),
             basis=SEEN,
         )
-
-
-def enabling_remedies(view: PacemakerView, address: Resource) -> tuple[Remedy, ...]:
-    """Return the steps that start a disabled address."""
-    return obstacle_remedies(view, address, explain(view, address).obstacles)
 
 
 def address_findings(view: PacemakerView) -> Iterator[Finding]:

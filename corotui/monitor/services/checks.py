@@ -22,6 +22,7 @@ from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.pacemaker_checks.disabled_addresses import with_disabled_addresses
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.check_run import describe_check, run_check
 from corotui.monitor.services.query import OpenShell
@@ -109,7 +110,8 @@ def with_checks(ring: Ring, results: Sequence[ServiceCheckResult]) -> Ring:
     """Return the cluster state with the results of the checks, and their findings."""
     if not results:
         return ring
-    return replace(ring, checks=tuple(results), findings=by_severity([*ring.findings, *check_findings(results)]))
+    found = with_disabled_addresses(ring, check_findings(results))
+    return replace(ring, checks=tuple(results), findings=by_severity([*ring.findings, *found]))
 
 
 def check_findings(results: Iterable[ServiceCheckResult]) -> Iterator[Finding]:

@@ -41,6 +41,16 @@ def describe_untested_clients(ring: Ring) -> str:
     return "Clients are not tested." if untested or has_guests else ""
 
 
+def describe_disabled_addresses(ring: Ring) -> str:
+    """Return the sentence about the disabled addresses of started services, or "". A check on the node misses them."""
+    working = [service for service in ring.services if service.is_working]
+    addresses = [address.name for service in working for address in service.disabled_addresses]
+    if not addresses:
+        return ""
+    names = format_list(addresses, most=_MAX_NAMES)
+    return f"Clients cannot connect through {names}, which {'are' if addresses[1:] else 'is'} disabled."
+
+
 def describe_no_failure(ring: Ring) -> str:
     """Return the sentence for a cluster without troubles. It names the program whose word that is."""
     if ring.services:

@@ -21,6 +21,7 @@ from corotui.conf.host import parse_address
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.model import ClientAttempt, Ring
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.pacemaker_checks.disabled_addresses import with_disabled_addresses
 from corotui.monitor.services import client_probe, port_check
 from corotui.monitor.services.query import OpenShell
 from corotui.patterns import regex
@@ -150,7 +151,8 @@ def with_attempts(ring: Ring, attempts: Mapping[str, ClientAttempt]) -> Ring:
     """Return the cluster state with the results of the probes, and their findings."""
     if not attempts:
         return ring
-    return replace(ring, clients=attempts, findings=by_severity([*ring.findings, *probe_findings(attempts)]))
+    found = with_disabled_addresses(ring, probe_findings(attempts))
+    return replace(ring, clients=attempts, findings=by_severity([*ring.findings, *found]))
 
 
 class ProbeWatch:

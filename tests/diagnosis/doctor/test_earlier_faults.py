@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from corotui.cluster.basis import SEEN
-from corotui.cluster.finding import UNEXPLAINED, Finding, Severity
+from corotui.cluster.finding import UNEXPLAINED, Finding, Remedy, Severity, in_brief
 from corotui.cluster.gaps import QueryGap, Topic
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
@@ -134,6 +134,14 @@ async def test_pause_that_is_over_ranks_below_a_present_problem(nodes, code: str
 
 async def test_pause_that_is_over_is_the_problem_if_there_is_no_other(nodes: Nodes) -> None:
     assert [item.role for item in assess_findings([await pause_of(nodes, 45)])] == [Role.PROBLEM]
+
+
+@pytest.mark.parametrize(("age", "has_fix"), [(15, False), (45, True)])
+async def test_pause_that_is_over_does_not_hide_the_fix_of_a_note(nodes: Nodes, age: int, has_fix: bool) -> None:
+    remedies = (Remedy("clear the ban", manual="Clear it."),)
+    note = Finding(Severity.INFO, "resource-no-failover", "A ban is left.", remedies=remedies, basis=SEEN)
+    _, brief = in_brief(assess_findings([await pause_of(nodes, age), note]))
+    assert bool(brief.remedies) is has_fix
 
 
 async def test_pause_that_has_just_ended_ranks_above_its_possible_effects(nodes: Nodes) -> None:

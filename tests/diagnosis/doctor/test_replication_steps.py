@@ -14,10 +14,11 @@ from corotui.diagnosis.doctor.checks.client_ports import failed_probes
 from corotui.diagnosis.doctor.checks.data import offer_release
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.monitor.health import cluster_health
+from corotui.monitor.health import HealthState, cluster_health
 from corotui.monitor.model import ClientAttempt, Ring
-from corotui.monitor.overview.client_impact import describe_impact
+from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.probes import with_attempts
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
@@ -61,8 +62,22 @@ def test_enabling_the_address_precedes_the_steps_for_a_link_and_for_blocked_writ
 def test_step_for_a_failed_probe_is_to_enable_the_only_address(is_disabled: bool) -> None:
     ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)
     attempt = ClientAttempt("TCP port 5432", "timed out")
-    (found,) = failed_probes(context_of(ring, clients={ring.pacemaker.service_of(DB).name: attempt}))
-    assert (found.remedies[0].enables, VIP.name in found.why) == (is_disabled, is_disabled)
+    attempts = {ring.pacemaker.service_of(DB).name: attempt}
+    (of_doctor,) = failed_probes(context_of(ring, clients=attempts))
+    of_status = finding_of(with_attempts(ring, attempts), "service-probe-failed")
+    for found in (of_doctor, of_status):
+        assert (found.remedies[0].enables, VIP.name in found.why) == (is_disabled, is_disabled)
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+def test_disabled_address_is_named_although_there_is_no_problem(is_disabled: bool) -> None:
+    ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)
+    assert cluster_health(ring).state is HealthState.HEALTHY
+    assert (VIP.name in describe_tested_clients(ring)) is is_disabled
+
+
+def test_unknown_replication_has_a_step() -> None:
+    assert finding_of(ring_with(ReplicaState.UNKNOWN), "replication-unknown").remedies
 
 
 @pytest.mark.parametrize("is_disabled", [False, True])

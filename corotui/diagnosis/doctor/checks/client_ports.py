@@ -14,8 +14,8 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.collect.listeners import TcpListener
 from corotui.monitor.model import ClientAttempt
+from corotui.monitor.pacemaker_checks.disabled_addresses import with_disabled_address
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
-from corotui.monitor.pacemaker_checks.placement import enabling_remedies
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.services.checks import check_findings
 from corotui.monitor.services.probes import probe_findings
@@ -32,28 +32,14 @@ def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
 
     For a probe, `status` only warns, because it cannot look for the cause.
     """
-    for finding in check_findings(result for node in context.nodes for result in node.checks):
-        yield _with_disabled_address(context, finding)
+    findings = list(check_findings(result for node in context.nodes for result in node.checks))
     attempts = _attempts(context)
     for finding in probe_findings(attempts):
         severity = Severity.ERROR if attempts[finding.place].is_outage else finding.severity
-        yield _with_disabled_address(context, replace(finding, severity=severity))
-
-
-def _with_disabled_address(context: DiagnosisContext, finding: Finding) -> Finding:
-    """Return a failed test of a service. If no address is left for its clients, the first step is to enable one."""
+        findings.append(replace(finding, severity=severity))
     view = pacemaker_view(context)
-    if view is None:
-        return finding
-    for service in view.state.services:
-        if Subject(Part.SERVICE, service.name) not in finding.about:
-            continue
-        has_address = any(traits_of(resource.agent).is_address and resource.nodes for resource in service.resources)
-        disabled = [address for address in service.disabled_addresses if address.is_off]
-        if disabled and not has_address:
-            why = f"{disabled[0].name} is disabled, so nothing can connect through it. {finding.why}"
-            return replace(finding, why=why, remedies=(*enabling_remedies(view, disabled[0]), *finding.remedies))
-    return finding
+    for finding in findings:
+        yield finding if view is None else with_disabled_address(view, finding)
 
 
 def _attempts(context: DiagnosisContext) -> dict[str, ClientAttempt]:

@@ -247,8 +247,8 @@ def measure_loss() -> Remedy:
     return Remedy(
         title="locate the packet loss",
         privileged=False,
-        manual="Run `corotui network --prove` to test each direction and packet size. Then check the cables, switch "
-        "ports, bonds and machine load on the affected path.",
+        manual="Run `corotui network --prove` to test each direction and packet size. Then check the firewalls, "
+        "cables, switch ports, bonds and machine load on the affected path.",
     )
 
 
