@@ -278,6 +278,11 @@ def cluster_health(ring: Ring) -> Health:
     return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))
 
 
+def has_recurring_fault(ring: Ring) -> bool:
+    """True if a link keeps failing or a node keeps leaving. Otherwise an instability is only about the past."""
+    return bool(flapping_now(ring) or (ring.stability is not None and ring.stability.leaving))
+
+
 def flapping_now(ring: Ring) -> set[int]:
     """Return the links that keep failing and coming back, unless they are also down elsewhere."""
     flapping = [link for link in ring.stability.flapping if link.is_ongoing] if ring.stability else []

@@ -28,6 +28,7 @@ from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
@@ -406,3 +407,14 @@ def test_failed_query_is_no_reading_of_the_services() -> None:
     ring = overviews.database(age=42).ring
     unread = replace(ring, pacemaker=replace(ring.pacemaker, standing=PacemakerStatus.UNKNOWN, resources=()))
     assert (stale_services_time(ring, NOW), stale_services_time(unread, NOW)) == (NOW - 42, None)
+
+
+async def test_disabled_address_is_shown_before_an_instability_that_is_over() -> None:
+    state = overviews.with_services(DB, replace(overviews.VIP, nodes=(), is_off=True), POWER)
+    ring = with_past(state.ring, NOW, Disturbance(DisturbanceKind.TOKEN_LOST, NOW - 400, 5, ("node3",)))
+    assert [trouble.kind for trouble in make_overview(ring).troubles] == [
+        HealthKind.SERVICE_PARTIAL,
+        HealthKind.UNSTABLE,
+    ]
+    async with console(replace(state, ring=ring)) as ui:
+        assert describe_disabled_addresses(ring) in ui.text

@@ -22,7 +22,7 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.health import HealthKind, cluster_health, flapping_now
+from corotui.monitor.health import HealthKind, cluster_health, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import LoggedLine, Ring
 from corotui.monitor.overview.client_impact import describe_impact
@@ -100,7 +100,7 @@ def render_problems(
         rows += context.text(_why_unread(ring), style="needs", first=mark("old"))
     if rows or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles):
         return rows  # the past must not seem to explain a present trouble
-    is_recurring = bool(flapping_now(ring) or (ring.stability is not None and ring.stability.leaving))
+    is_recurring = has_recurring_fault(ring)
     if not is_recurring:
         rows += _render_no_failure(ring, context)
     if ring.stability is not None and ring.stability.is_unstable:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
-from corotui.monitor.health import HealthKind, HealthProblem, cluster_health, flapping_now
+from corotui.monitor.health import HealthKind, HealthProblem, cluster_health, flapping_now, has_recurring_fault
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind, grid_rows
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode, overview_nodes
@@ -146,7 +146,10 @@ def _troubles(ring: Ring, nodes: Sequence[OverviewNode], rows: Sequence[GridRow]
     troubles += _service_troubles(of_services, rows)
     if summarized and not has_node_trouble and all(item.severity is not Severity.ERROR for item in troubles):
         troubles.append(Trouble(HealthKind.NODE_OFFLINE, text=summarized[0].text))
-    return tuple(sorted(troubles, key=lambda trouble: trouble.kind.rank))
+    troubles.sort(key=lambda trouble: trouble.kind.rank)
+    if any(trouble.kind is HealthKind.SERVICE_PARTIAL for trouble in troubles) and not has_recurring_fault(ring):
+        troubles.sort(key=lambda trouble: trouble.kind is HealthKind.UNSTABLE)  # the past must not hide the present
+    return tuple(troubles)
 
 
 def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Trouble]:
