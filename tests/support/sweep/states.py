@@ -18,6 +18,7 @@ from tests.support.nodes.practice_factory import shared_cluster
 
 READING = ("status DIR --json", "doctor DIR --json", "why DIR --json", "review DIR --json")
 _SETTLING = 15.0  # seconds for the membership and Pacemaker after a fault
+_DEVICE_MONITOR = 60.0  # seconds between the monitors of the practice cluster's fence device
 _ALL = ("node1", "node2", "node3")
 
 Staging = Callable[[PracticeCluster], AbstractContextManager[object]]
@@ -94,6 +95,14 @@ def _standbys_lost(practice: PracticeCluster) -> Iterator[None]:
 
 
 @contextmanager
+def _fencing_failed(practice: PracticeCluster) -> Iterator[None]:
+    """The next monitor of the fence device fails too. That must not happen between two queries of the sweep."""
+    with _faults("fencing-fails:node3")(practice):
+        time.sleep(_DEVICE_MONITOR)
+        yield
+
+
+@contextmanager
 def _quorum_device(practice: PracticeCluster) -> Iterator[None]:
     _change("qdevice", "add", practice.directory, f"root@{practice.qnetd.host}", "--allow-quorum-loss")
     with _faults("qdevice-stopped:node2")(practice):
@@ -157,7 +166,7 @@ STATES = {
     "authkey": State(_PLAIN, _faults("authkey-differs:node3"), reading=_DOCTOR),
     "crashed": State(_PLAIN, _faults("daemon-crashed:node3"), ("start DIR node3",), reading=READING[:3]),
     "resource": State(_PACEMAKER, _faults("resource-fails:node1"), ("cleanup DIR",), node="node1", reading=READING[:2]),
-    "unfenced": State(_PACEMAKER, _faults("fencing-fails:node3"), node="node1", reading=READING[:3]),
+    "unfenced": State(_PACEMAKER, _fencing_failed, node="node1", reading=READING[:3]),
     "no-quorum": State(_POSTGRESQL, _standbys_lost, ("member remove DIR node1 node2 --dead",), reading=READING[:2]),
     "qdevice": State(
         Shape(2, installed=True, qnetd=True, user="root"),
