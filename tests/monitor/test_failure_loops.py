@@ -147,10 +147,18 @@ def test_expired_failure_is_taken_from_the_log_during_the_retry() -> None:
     assert loop_of(view, starting).count == 2
 
 
-@pytest.mark.parametrize(("running_on", "severity"), [("node1", Severity.INFO), ("node2", Severity.WARNING)])
-def test_failed_probe_of_a_fence_device_is_over_once_it_runs_there(running_on: str, severity: Severity) -> None:
-    device = Resource("db", "stonith:fence_ipmilan", (running_on,))
-    view = view_of(device, "probe!")
+@pytest.mark.parametrize(
+    ("log", "running_on", "severity"),
+    [
+        ("probe!", ("node1",), Severity.INFO),
+        ("probe!", ("node2",), Severity.INFO),
+        ("probe!", (), Severity.WARNING),
+        ("start!", ("node2",), Severity.WARNING),
+    ],
+)
+def test_failed_probe_of_a_fence_device_is_over_once_it_runs(log, running_on, severity) -> None:
+    device = Resource("db", "stonith:fence_ipmilan", running_on)
+    view = view_of(device, log)
     view = replace(view, state=replace(view.state, fences=True))
     assert [finding.severity for finding in fencing_findings(view)] == [severity]
 

@@ -15,6 +15,7 @@ from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.agent_results import RESULT_NAMES
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
+from corotui.stack.pacemaker.values import PROBE
 
 _MAX_REASON = 200  # characters
 _UNINFORMATIVE = regex(
@@ -145,7 +146,17 @@ def logged_messages(view: PacemakerView, resource: Resource, node: str) -> list[
 
 def failure_quotes(view: PacemakerView, resource: Resource, failure: AgentAction) -> list[Quote]:
     """Return the messages about a failure. The log of an unfit standby is from the last minutes, so it has none."""
-    return [] if failure.node in resource.unfit_on else logged_quotes(view, resource, failure.node)
+    if failure.node in resource.unfit_on or is_device_probe(resource, failure):
+        return []
+    return logged_quotes(view, resource, failure.node)
+
+
+def is_device_probe(resource: Resource, failure: AgentAction) -> bool:
+    """True for the probe of a fence device, whose failure is not about the device.
+
+    The executor answers it without the agent, and fails it if it has lost the fencer (daemons/execd/execd_commands.c).
+    """
+    return resource.is_fence_device and failure.task == PROBE
 
 
 def has_error(view: PacemakerView, resource: Resource, failure: AgentAction) -> bool:

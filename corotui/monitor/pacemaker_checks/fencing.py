@@ -11,7 +11,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker_checks.codes import DEVICE_DOWN, UNFENCEABLE
-from corotui.monitor.pacemaker_checks.failures import errors_in, failure_reason
+from corotui.monitor.pacemaker_checks.failures import errors_in, failure_reason, is_device_probe
 from corotui.monitor.pacemaker_checks.nodes import fencing_awaits_quorum, is_fenced_while_online
 from corotui.monitor.pacemaker_checks.obstacle_text import clauses, delete_meta, describe, obstacle_evidence
 from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle
@@ -25,7 +25,7 @@ from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.pacemaker.values import PROBE, resource_id
+from corotui.stack.pacemaker.values import resource_id
 
 _MAX_REASON = 200  # characters
 _PYTHON_WARNING = regex(r":\d+: \w+Warning: ")
@@ -283,7 +283,7 @@ def _fencing_off(view: PacemakerView) -> Finding:
 
 def _is_overcome(device: Resource, failure: AgentAction) -> bool:
     """True if the start of a running device has shown that it works again. A failed start bans its node."""
-    return failure.task == "monitor" or (failure.task == PROBE and failure.node in device.nodes)
+    return failure.task == "monitor" or is_device_probe(device, failure)
 
 
 def _failed_device(view: PacemakerView, device: Resource) -> Finding:
