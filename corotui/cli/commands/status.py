@@ -17,6 +17,7 @@ from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring
 from corotui.monitor.links import without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import voting_view
+from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import RECENT
 from corotui.workflow.workflow import Workflow
 
@@ -104,13 +105,19 @@ def check_state(ring: Ring) -> CheckState:
 def check_line(cluster: str, ring: Ring) -> str:
     """Return the output line of `status --check` for a monitoring system.
 
-    It contains the health, the membership, the most severe finding, the number of others, and performance data.
+    It contains the health, the membership, the disabled addresses, the most severe finding, the number of others, and
+    performance data.
     """
     text = f"{cluster}: {ring_summary(ring)}"
+    sentences = []
+    if disabled := describe_disabled_addresses(ring):
+        sentences.append(disabled)
     if ring.findings:
-        text += f". {ring.findings[0].what}"
-        if len(ring.findings) > 1:
-            text += f" {format_count(len(ring.findings) - 1, 'more finding')}."
+        sentences.append(ring.findings[0].what)
+    if len(ring.findings) > 1:
+        sentences.append(f"{format_count(len(ring.findings) - 1, 'more finding')}.")
+    if sentences:
+        text += f". {' '.join(sentences)}"
     return f"{state_line(check_state(ring), text)} | {' '.join(_performance_data(ring))}"
 
 

@@ -71,6 +71,9 @@ def where_to_look(state: Pacemaker, resource: Resource, recorded_on: Sequence[st
     node = (*recorded_on, *failed_on, *resource.failed_on, *resource.nodes, state.asked)[0]
     if unit := systemd_unit(resource.agent):
         line = command("journalctl", "--no-pager", "-n", "50", "-u", unit)
+    elif resource.is_fence_device:  # a fence agent logs under its own name, without that of the device
+        agent = resource.agent.rpartition(":")[2]
+        line = f"journalctl -b | {command('grep', '-F', '-e', resource.name, '-e', agent)} | tail -n 50"
     else:
         line = f"journalctl -b | {command('grep', '-F', resource.name)} | tail -n 50"
     if resource.is_fence_device:

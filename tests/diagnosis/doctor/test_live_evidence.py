@@ -133,8 +133,16 @@ async def test_unknown_error_is_reported_according_to_its_age(nodes, ages, start
     assert [(finding.code, finding.severity) for finding in await findings(nodes)] == expected
 
 
-async def test_single_line_about_a_lasting_problem_is_a_warning(nodes: Nodes) -> None:
-    log(nodes["node2"], "pacemaker-based[3092]:  error: Disabling disk writes after write failure", [900])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "pacemaker-based[3092]:  error: Disabling disk writes after write failure",
+        "pacemakerd[597]:  error: Subdaemon pacemaker-fenced exceeded maximum respawn count",
+        "pacemakerd[597]:  error: Child respawn count exceeded by pacemaker-fenced",
+    ],
+)
+async def test_single_line_about_a_lasting_problem_is_a_warning(nodes: Nodes, line: str) -> None:
+    log(nodes["node2"], line, [900])
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("errors-logged-recently", "node2", Severity.WARNING)
 

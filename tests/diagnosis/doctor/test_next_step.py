@@ -463,6 +463,11 @@ def test_error_is_looked_for_on_the_node_whose_failure_only_the_cib_has() -> Non
     assert "` on node9," in where_to_look(state, overviews.DB, ["node9"])
 
 
+def test_error_of_a_fence_device_is_also_looked_for_under_the_name_of_its_agent() -> None:
+    device = replace(overviews.POWER, agent="stonith:fence_ipmilan")
+    assert "-e fence_ipmilan" in where_to_look(overviews.database().ring.pacemaker, device)
+
+
 async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_has_noticed(scene: Scene) -> None:
     await scene.guidance()
     ring = with_pacemaker(

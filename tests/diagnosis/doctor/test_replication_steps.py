@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cli.commands.status import check_line
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Cluster, Node
@@ -74,6 +75,7 @@ def test_disabled_address_is_named_although_there_is_no_problem(is_disabled: boo
     ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)
     assert cluster_health(ring).state is HealthState.HEALTHY
     assert (VIP.name in describe_tested_clients(ring)) is is_disabled
+    assert (VIP.name in check_line("db", ring)) is is_disabled
 
 
 def test_unknown_replication_has_a_step() -> None:

@@ -156,7 +156,7 @@ def _finding(severity: Severity, code: str, what: str, group: Sequence[LoggedPro
     source = "-k" if first.program == "kernel" else f"-t {first.program}"
     steps = [f"Run `journalctl {source}` on {first.node} to see the context."]
     if first.message:
-        steps += [f"Next step: {step}." for step in first.message.next_steps]
+        steps += [f"Then: {step}." for step in first.message.next_steps]
     remedy = Remedy(f"investigate the message from {first.program}", privileged=False, manual=" ".join(steps))
     why = _meaning(first.message)
     if first.message is None:
