@@ -94,13 +94,7 @@ def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subpro
         child = os.fork()
         if child == 0:
             run_in_child(line, stdin_file.fileno(), out.fileno(), err.fileno())
-        ended = os.pidfd_open(child)
-        try:
-            if not select.select([ended], [], [], timeout)[0]:
-                os.kill(child, signal.SIGKILL)
-        finally:
-            os.close(ended)
-            code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        code = _wait_or_kill(child, timeout)
         outputs = []
         for stream in (out, err):
             stream.seek(0)
@@ -112,6 +106,18 @@ def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subpro
         for document in done.stdout.splitlines():
             assert_described(str(words[0]), json.loads(document))
     return done
+
+
+def _wait_or_kill(child: int, timeout: float) -> int:
+    """Return the exit code of a child process. This polls, because portable builds of Python lack `os.pidfd_open`."""
+    deadline = time.monotonic() + timeout
+    while time.monotonic() < deadline:
+        ended, status = os.waitpid(child, os.WNOHANG)
+        if ended:
+            return os.waitstatus_to_exitcode(status)
+        time.sleep(0.02)
+    os.kill(child, signal.SIGKILL)
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
 @cache
