@@ -88,6 +88,9 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     elif replica.state is ReplicaState.DISCONNECTED and (address := _disabled_address(view, resource)):
         why += f" {address.name} is disabled, and a standby that connects through it cannot reach its primary."
         first = enabling_remedies(view, address)
+        # A shared step is printed only once, so this one can stand alone under the second standby.
+        condition = f"Do this only if {node} stays disconnected while {address.name} runs, or uses another address."
+        remedy = replace(remedy, manual=f"{condition} {remedy.manual}")
     return Finding(
         Severity.WARNING,
         STANDBY_UNFIT,

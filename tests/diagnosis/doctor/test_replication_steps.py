@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cli.commands.status import check_line
 from corotui.cluster.basis import SEEN
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import Finding, Remedy, Severity, in_brief
 from corotui.cluster.model import Cluster, Node
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.checks.client_ports import failed_probes
@@ -76,6 +76,12 @@ def test_disabled_address_is_named_although_there_is_no_problem(is_disabled: boo
     assert cluster_health(ring).state is HealthState.HEALTHY
     assert (VIP.name in describe_tested_clients(ring)) is is_disabled
     assert (VIP.name in check_line("db", ring)) is is_disabled
+
+
+def test_every_step_for_the_standbys_names_the_disabled_address() -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP)
+    _, second = in_brief([finding for finding in ring.findings if finding.code == "resource-standby-unfit"])
+    assert [VIP.name in remedy.manual for remedy in second.remedies] == [True]
 
 
 def test_unknown_replication_has_a_step() -> None:
