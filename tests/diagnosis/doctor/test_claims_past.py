@@ -81,6 +81,18 @@ async def test_change_before_a_good_start_is_not_part_of_a_finding(subject: str,
     assert bool(explained.why) != has_started
 
 
+@pytest.mark.parametrize("detail", ["set master-pgsqld=990", "set standby=on"])
+async def test_change_of_a_node_in_the_cib_does_not_explain_its_wrong_name(detail: str) -> None:
+    nodes = recorded_nodes()
+    found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)
+    finding = Finding(Severity.WARNING, "name-wrong", "node2 has another address.", "node1", place="node2", basis=SEEN)
+    at = found.nodes[0].now - 60
+    event = LogEvent(LogKind.CIB_CHANGED, LogLine(at, "node3", "", ""))
+    change = LoggedChange(LoggedChangeKind.CONFIGURATION, "node3", at, detail, "node2", evidence=(event,))
+    (explained,) = with_changes(found.case.context, [finding], [change])
+    assert explained.why == finding.why
+
+
 def test_failed_probe_comes_before_the_message_that_it_has_caused(tmp_path: Path, run: CommandLine) -> None:
     log = tmp_path / "messages"
     log.write_text(

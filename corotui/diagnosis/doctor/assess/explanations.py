@@ -10,7 +10,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import CHANGED, COMPARED, SECOND_INSTANCES, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_list
+from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assess.differences import (
     ProfileDifference,
     difference_text,
@@ -38,6 +40,7 @@ _MAX_LINES = 3
 _LINK_TIMEOUT = 30.0  # seconds after which corosync has noticed a change of the network
 _REACTION = 60.0  # seconds from a change of the CIB until the start that it causes has failed
 _UNKNOWN_ONSET = 3600.0  # seconds in which a change may have caused a problem whose beginning is not known
+_NOT_FROM_CIB = (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY, PROBE_FAILED, CHECK_FAILED)
 
 
 def subjects(context: DiagnosisContext, findings: Sequence[Finding]) -> list[FindingSubject | None]:
@@ -187,7 +190,7 @@ def _symptom(finding: Finding, subject: FindingSubject, now: float) -> ObservedS
         symptom = replace(symptom, errors=paths, depends_on_files=False)  # its other files are not in question
     if finding.code == "node-standby":
         symptom = replace(symptom, names=("standby", "crm_standby"), depends_on_files=False)
-    if finding.code in (*SECOND_INSTANCES, STANDBY_UNFIT, WRITES_BLOCKED, READ_ONLY, PROBE_FAILED, CHECK_FAILED):
+    if finding.code in _NOT_FROM_CIB or part_of(finding.code) is Part.NAMES:
         symptom = replace(symptom, configuration_period=0.0)  # Pacemaker has no part in these
     elif subject.runs_elsewhere:
         symptom = replace(symptom, configuration_period=_REACTION)
