@@ -329,6 +329,8 @@ class _Service:
         node = event.target
         if event.action in self._begins:
             self._start_failed(event)
+        elif event.action == "start" and node not in self.serving:
+            self.down[node] = event  # the scheduler can list this instance as promoted until it has stopped
         elif event.action in _CHECKS and is_timeout(event):
             if not self._is_promotable:
                 self._seen(event)

@@ -226,3 +226,25 @@ def test_crashed_instances_that_probes_find_after_a_power_cut_do_not_shorten_the
     incident = analyse(logs).incidents[0]
     assert incident.trigger.kind is TriggerKind.SILENT
     assert [downtime.at_least for downtime in incident.downtimes] == pytest.approx([30])
+
+
+def test_primary_whose_restart_has_failed_does_not_serve_although_the_scheduler_calls_it_promoted() -> None:
+    (downtime,) = outages(
+        PROMOTED_ON_A,
+        """
+        0 a controld Result of monitor operation for pg on a: not running
+        0.1 c schedulerd Actions: Recover pg:1 ( Promoted a )
+        4 a controld Result of stop operation for pg on a: ok
+        5 c controld Initiating start operation pg_start_0 on a
+        6 a controld Result of start operation for pg on a: error
+        7 c schedulerd Actions: Promote pg:0 ( Unpromoted -> Promoted b )
+        7 c schedulerd Actions: Stop pg:1 ( Promoted a ) due to node availability
+        9 c controld Initiating demote operation pg_demote_0 on a
+        10 a controld Result of demote operation for pg on a: error
+        13 a controld Result of stop operation for pg on a: ok
+        17 c controld Initiating promote operation pg_promote_0 on b
+        18 b controld Result of promote operation for pg on b: ok
+        """,
+        LOGS_CONTINUE,
+    )
+    assert (downtime.start - START, downtime.at_least) == pytest.approx((0, 18))
