@@ -25,9 +25,10 @@ from corotui.stack.pacemaker.inspection import make_inspection
 from corotui.stack.pacemaker.scheduler import parse_scheduler
 from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.stack.pacemaker.services import ServiceState
-from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerStatus
 from corotui.stack.pacemaker.status_inference import with_probe_states
 from corotui.stack.pacemaker.status_xml import parse_status
+from corotui.stack.pacemaker.values import INFINITY
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES, VIP
 from tests.support.recorders.resource_states import CIBS, RECORDINGS
@@ -212,3 +213,15 @@ def test_group_is_not_started_on_a_node_where_a_later_part_has_failed() -> None:
     ring = replace(ring, pacemaker=replace(ring.pacemaker, resources=tuple(resources)))
     (web,) = [row for row in make_overview(ring).rows if row.name == "web"]
     assert (web.cells["node1"].state, web.cells["node1"].fail_count) == (InstanceState.FAILED, 3)
+
+
+@pytest.mark.parametrize("obstacle", ["ban", "failure"])
+def test_standby_cannot_take_over_where_its_address_cannot_run(obstacle: str) -> None:
+    cib = overviews.scores(1000, 1001, 990)
+    bans = ()
+    if obstacle == "ban":
+        bans = (Ban("cli-ban-pg-vip-on-node1", VIP.name, "node1", -INFINITY),)
+    else:
+        cib = replace(cib, fail_counts={VIP.name: {"node1": INFINITY}})
+    (row,) = make_overview(overviews.with_services(DB, VIP, cib=cib, ban_constraints=bans).ring).rows
+    assert row.successors == ("node3",)

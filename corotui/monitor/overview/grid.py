@@ -13,7 +13,7 @@ from corotui.monitor.overview.nodes import UNFENCED, NodeCondition, OverviewNode
 from corotui.monitor.services.check_result import CheckOutcome
 from corotui.stack.pacemaker.bootstrap import sequence_number
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.redundancy import successors
+from corotui.stack.pacemaker.redundancy import service_successors
 from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import DownDoubt, PacemakerService, ServiceState, resource_state
@@ -287,9 +287,8 @@ class _Grid:
         if service.lacks_successor:
             return ()
         name = service.main.name
-        ranked = sorted(
-            successors(self._state, service.main), key=lambda node: -(self._cib.promotion_score(name, node) or 0)
-        )
+        ranked = service_successors(self._state, self._cib, service)
+        ranked.sort(key=lambda node: -(self._cib.promotion_score(name, node) or 0))
         standbys = [self._columns.get(node, node) for node in ranked if not service.main.replicas[node].is_unanswered]
         return tuple(node for node in standbys if node not in self._silent | self._frozen) or None
 

@@ -15,7 +15,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.replica import Rating, Replica, ReplicaSource, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import COMMAND_CONSTRAINTS, Location
-from corotui.stack.pacemaker.services import is_connection
+from corotui.stack.pacemaker.services import PacemakerService, is_connection
 from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerNode
 from corotui.stack.pacemaker.values import INFINITY, is_true
 
@@ -73,10 +73,26 @@ def _if_current(replica: Replica, resource: Resource, node: str) -> Replica:
 
 def successors(state: Pacemaker, resource: Resource) -> list[str]:
     """Return the nodes whose standby could take over now."""
-    names = (resource.name, *resource.parents)
-    banned = {ban.node for ban in state.ban_constraints if ban.resource in names and ban.score <= -INFINITY}
-    excluded = banned.union(resource.promoted)
+    excluded = _banned_nodes(state, resource).union(resource.promoted)
     return [node for node, replica in resource.replicas.items() if replica.can_take_over and node not in excluded]
+
+
+def service_successors(state: Pacemaker, cib: Cib, service: PacemakerService) -> list[str]:
+    """Return the successors of a service's primary on which its other resources, such as its address, could run too."""
+    nodes = successors(state, service.main)
+    for resource in service.resources:
+        banned = _banned_nodes(state, resource)
+        nodes = [node for node in nodes if node not in banned and not _has_failed_too_often(cib, resource, node)]
+    return nodes
+
+
+def _banned_nodes(state: Pacemaker, resource: Resource) -> set[str]:
+    names = (resource.name, *resource.parents)
+    return {ban.node for ban in state.ban_constraints if ban.resource in names and ban.score <= -INFINITY}
+
+
+def _has_failed_too_often(cib: Cib, resource: Resource, node: str) -> bool:
+    return cib.fail_counts.get(resource.name, {}).get(node, 0) >= cib.config(resource.name).migration_threshold
 
 
 def _lacks_standby(state: Pacemaker, resource: Resource) -> bool:
@@ -185,8 +201,7 @@ class _Placement:
             return False
         if any(ban.node == node.name and not ban.promoted_only for ban in self._bans_of(resource)):
             return False
-        fail_count = self._cib.fail_counts.get(resource.name, {}).get(node.name, 0)
-        return fail_count < self._cib.config(resource.name).migration_threshold
+        return not _has_failed_too_often(self._cib, resource, node.name)
 
     def _rating(self, resource: Resource, node: str) -> Rating:
         score = self._cib.promotion_score(resource.name, node)
