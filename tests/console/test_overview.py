@@ -21,6 +21,7 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
@@ -265,6 +266,8 @@ ONLY_NODE1 = replace(overviews.scores(1, 2, 1), devices=(FenceDevice("ipmi", "fe
         ),
         (fencing_states.without_devices(), FencingStage.NO_DEVICES),
         (fencing_states.checked(), FencingStage.PROVEN),
+        (fencing_states.checked(status=TrialStatus.NEVER), FencingStage.UNPROVEN),
+        (fencing_states.checked(fencing_states.untestable(), status=TrialStatus.NEVER), FencingStage.UNCHECKED),
         (fencing_states.outdated(), FencingStage.UNCHECKED),
         (console_states.ring(), FencingStage.NO_PACEMAKER),
     ],

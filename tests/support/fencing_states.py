@@ -43,6 +43,11 @@ def matrix() -> PowerMatrix:
     return PowerMatrix(NAMES, NAMES, tuple(cells), cib_version=CIB.version)
 
 
+def untestable() -> PowerMatrix:
+    """Return a matrix that passes, although no device has reported a power state."""
+    return replace(matrix(), cells=tuple(replace(cell, state=PowerState.NOT_TESTABLE) for cell in matrix().cells))
+
+
 def unreachable() -> PowerMatrix:
     """Return a matrix in which node1 cannot reach the BMC of node2."""
     first, *others = matrix().cells
