@@ -31,20 +31,19 @@ _DOUBTS = (
 
 
 def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outage: bool) -> str:
-    """Return one sentence, or "" if the outage or the problem's own finding has the answer."""
+    """Return the effect on clients, or "" if the outage or the problem's own finding has the answer."""
     if health.has(HealthKind.ACTIVE_TWICE):
         return "If two copies are running, clients can reach either, and their data can diverge."
-    if has_outage or health.has(*_EVIDENT):
+    if health.has(*_EVIDENT):
         return ""
-    if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
-        # For a started service, the outage is a conclusion: a closed port need not be the one that clients use.
-        is_inferred = any(service.is_working for service in ring.services if service.name in down)
-        names = format_list(list(dict.fromkeys(down)), most=_MAX_NAMES)
-        return f"Clients probably cannot use {names}." if is_inferred else f"Clients cannot use {names}."
-    if failing := sorted(failing_services(ring.checks)):
-        return f"Clients of {format_list(failing, most=_MAX_NAMES)} are probably affected."
+    # A disabled address can be the reason for the outage or the failed check, so it must stay in view.
+    disabled = describe_disabled_addresses(ring)
+    if has_outage:
+        return disabled
+    if failure := _describe_failure(ring, health):
+        return f"{failure} {disabled}".strip()
     if health.has(*_DOUBTS):
-        return _UNKNOWN
+        return disabled or _UNKNOWN
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
         return _describe_services(ring)
     if health.has(HealthKind.PACEMAKER_STOPPED):
@@ -66,6 +65,17 @@ def describe_tested_clients(ring: Ring) -> str:
         return disabled
     advice = HOW_TO_ADD if untested_services(ring) else ""
     return f"{describe_coverage(ring)} {advice}".strip()
+
+
+def _describe_failure(ring: Ring, health: Health) -> str:
+    if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
+        # For a started service, the outage is a conclusion: a closed port need not be the one that clients use.
+        is_inferred = any(service.is_working for service in ring.services if service.name in down)
+        names = format_list(list(dict.fromkeys(down)), most=_MAX_NAMES)
+        return f"Clients probably cannot use {names}." if is_inferred else f"Clients cannot use {names}."
+    if failing := sorted(failing_services(ring.checks)):
+        return f"Clients of {format_list(failing, most=_MAX_NAMES)} are probably affected."
+    return ""
 
 
 def _describe_services(ring: Ring) -> str:

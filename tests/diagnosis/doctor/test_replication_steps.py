@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cli.commands.status import check_line
 from corotui.cluster.basis import SEEN
-from corotui.cluster.finding import Finding, Remedy, Severity, in_brief
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, in_brief
 from corotui.cluster.model import Cluster, Node
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.checks.client_ports import failed_probes
@@ -110,3 +110,18 @@ def test_wrong_list_of_standbys_is_corrected_before_it_is_given_up(names, state,
     primary = replace(stored("promoted", "node2", replace(PAF, resource="pgsql")), synchronous_names=names)
     remedies = offer_release(context_of(ring, stored=(primary,)), (), finding_of(ring, "writes-blocked"))
     assert [bool(remedy.manual_commands) for remedy in remedies] == has_commands
+
+
+@pytest.mark.parametrize("has_outage", [False, True])
+def test_disabled_address_stays_in_the_effect_once_the_writes_hang(has_outage: bool) -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP, blocks_writes=True)
+    assert VIP.name in describe_impact(ring, cluster_health(ring), has_pacemaker=True, has_outage=has_outage)
+
+
+def test_release_of_the_writes_points_to_the_error_of_a_running_standby() -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, blocks_writes=True)
+    primary = replace(stored("promoted", "node2", replace(PAF, resource="pgsql")), synchronous_names="*")
+    error = Evidence("no pg_hba.conf entry for replication connection", "node1", "journal")
+    unfit = replace(finding_of(ring, "resource-standby-unfit"), evidence=(error,))
+    release, *_ = offer_release(context_of(ring, stored=(primary,)), (unfit,), finding_of(ring, "writes-blocked"))
+    assert error.text in release.manual

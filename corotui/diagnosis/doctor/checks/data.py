@@ -8,17 +8,18 @@ from dataclasses import replace
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, subjects_on
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.monitor.data_at_stake import sightings
-from corotui.monitor.pacemaker_checks.codes import SUSPENDED, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT, SUSPENDED, WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.findings import hold_finding
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.stack.logs.model import JOURNAL
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -51,6 +52,7 @@ UNREAD = "data-unread"
 STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
 MOVE_LEFT = "constraint-left-over"
+_MAX_QUOTE = 240  # characters; PostgreSQL puts the reason after the address
 _PAF_PRIMARY_SCORE = 1001
 """PAF 2.3 gives this score to the primary, and at most 1000 to a standby (pgsqlms, _check_locations)."""
 _CONSEQUENCES = {
@@ -393,22 +395,33 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
-def offer_release(context: DiagnosisContext, _: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+def offer_release(context: DiagnosisContext, findings: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
     """Add the command that lets hanging writes continue. The agent `pgsql` manages that setting itself."""
     primary = running_primary(context.stored, finding.place) if finding.code == WRITES_BLOCKED else None
     if primary is None or not primary.database.is_paf or not primary.synchronous_names:
         return finding.remedies
     node = _node_of(context, primary).name
+    risk = f"Until you restore the setting, new writes exist only on {node}, and a failover loses them."
     release = Remedy(
         "let writes continue without a standby",
         node,
         risk=Risk.NODE,
-        manual=f"Until you restore the setting, new writes exist only on {node}, and a failover loses them.",
+        manual=f"{risk} {_describe_repair(findings, finding.place)}".strip(),
         manual_commands=(suspension_command(primary),),
     )
     if correction := _list_correction(context, primary):
         return (correction, release)
     return (release, *finding.remedies)
+
+
+def _describe_repair(findings: Sequence[Finding], resource: str) -> str:
+    """Return the alternative to a release of the writes, if a running standby has logged an error. Otherwise ""."""
+    for finding in findings:
+        errors = [item for item in finding.evidence if item.source == JOURNAL]
+        if finding.code == STANDBY_UNFIT and finding.place == resource and errors:
+            quote = excerpt(errors[0].text, _MAX_QUOTE)
+            return f'If you can repair a standby now, do that instead. {errors[0].node} has logged "{quote}".'
+    return ""
 
 
 def _list_correction(context: DiagnosisContext, primary: StoredData) -> Remedy | None:
