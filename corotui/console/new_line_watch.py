@@ -15,6 +15,7 @@ if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.log_context.result import LogExcerpt
 
 _SHORTEST_PAUSE = 30.0  # seconds between two queries; a loop can have a new focus with each round
+_JUST_BEFORE = 60.0  # seconds; an older line is often from an earlier fault
 
 
 class NewLineWatch:
@@ -23,7 +24,7 @@ class NewLineWatch:
     def __init__(self, console: Session, count: int, *, only_recent: bool = False) -> None:
         """`count` is the number of lines that the screen has room for.
 
-        With `only_recent`, a problem whose beginning is unknown gets no lines from long before its first diagnosis.
+        With `only_recent`, a problem gets no lines from long before its beginning, or else its first diagnosis.
         """
         self._console = console
         self._count = count
@@ -63,14 +64,14 @@ class NewLineWatch:
             self._console.background.start_watch(self._name, partial(self._query, diagnosis, self.focus))
 
     async def _query(self, diagnosis: Diagnosis, focus: LogFocus) -> None:
-        from corotui.diagnosis.log_context.focus import LEAD
         from corotui.diagnosis.log_context.text import first_few
 
         self.excerpt = await self._console.workflow.logs.new_lines(focus)
         quoted = " ".join(problem.what for problem in diagnosis.problems[:1])
         candidates = self.excerpt
-        if self._only_recent and focus.at is None:
-            recent = [item for item in candidates.lines if item.line.at >= self._noticed_at - LEAD]
+        if self._only_recent:
+            began = self._noticed_at if focus.at is None else focus.at
+            recent = [item for item in candidates.lines if item.line.at >= began - _JUST_BEFORE]
             candidates = replace(candidates, lines=tuple(recent))
         self.lines = first_few(candidates, self._count, quoted).lines
         self._console.request_frame()

@@ -20,6 +20,7 @@ from corotui.diagnosis.description.definition import Definition, Parameter
 from corotui.diagnosis.description.query import Description
 from corotui.diagnosis.doctor.assess.differences import ProfileDifference
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.diagnosis.doctor.log_focus import diagnosis_focus
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.model import LoggedLine
@@ -113,7 +114,7 @@ async def test_unknown_problem_shows_its_effect_its_cause_a_new_line_and_the_key
         assert "Press o" in step
 
 
-@pytest.mark.parametrize(("age", "is_quoted"), [(100, True), (400, False)])
+@pytest.mark.parametrize(("age", "is_quoted"), [(90, True), (130, False), (400, False)])
 async def test_overview_quotes_no_old_line_for_a_problem_without_a_time(monkeypatch, age: int, is_quoted: bool) -> None:
     monkeypatch.setattr(FakeLogs, "new", (NewLine(replace(WAITING, at=NOW - age)),))
     state = diagnosed_state()
@@ -122,6 +123,24 @@ async def test_overview_quotes_no_old_line_for_a_problem_without_a_time(monkeypa
     async with console(state) as ui:
         await ui.until(lambda: "Press o" in ui.words)
         assert (WAITING.text in ui.words) == is_quoted
+
+
+@pytest.mark.parametrize(("lead", "is_quoted"), [(20, True), (100, False)])
+async def test_overview_quotes_no_line_from_long_before_a_failure(monkeypatch, lead: int, is_quoted: bool) -> None:
+    state = diagnosed_state()
+    monkeypatch.setattr(FakeLogs, "new", (NewLine(replace(WAITING, at=diagnosis_focus(state.diagnosis).at - lead)),))
+    async with console(state) as ui:
+        await ui.until(lambda: "Press o" in ui.words)
+        assert (WAITING.text in ui.words) == is_quoted
+
+
+async def test_keys_lead_to_the_problem_while_another_part_of_its_service_is_selected() -> None:
+    state = diagnosed_state()
+    async with console(state) as ui:
+        await ui.until(lambda: ui.pane._new_lines.excerpt is not None)
+        ui.pane.row_list.select(GridItem(overviews.VIP.service, overviews.VIP.name))
+        await ui.press("o")
+        assert ui.pane.console.log_focus.at == FAILED_AT
 
 
 async def test_doctor_shows_the_last_diagnosis_with_its_age_while_it_examines_the_nodes() -> None:

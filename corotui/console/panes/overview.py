@@ -167,8 +167,11 @@ class OverviewPane(ClusterPane):
         offers_fix = self._step is not None and not self.console.readonly
         watch = self._new_lines
         watch.update(diagnosis if diagnosis.problems else None, context.now)
-        quote = watch.lines[0].line if watch.lines else None
-        count = 0 if watch.excerpt is None else len(watch.excerpt.lines)
+        quote = None
+        count = 0
+        if watch.excerpt is not None and not watch.excerpt.focus.is_narrow:  # the lines are about the problem
+            quote = watch.lines[0].line if watch.lines else None
+            count = len(watch.excerpt.lines)
         return render_diagnosis(
             diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy, new_line=quote, new_count=count
         )
@@ -328,7 +331,15 @@ class OverviewPane(ClusterPane):
         return focus
 
     def _is_about_problem(self, selected: object) -> bool:
-        return self.state.current_diagnosis is not None and not isinstance(selected, GridItem)
+        """False if another service is selected than the one that has the first problem."""
+        diagnosis = self.state.current_diagnosis
+        if diagnosis is None or not isinstance(selected, GridItem):
+            return diagnosis is not None
+        names = {selected.service}
+        for service in diagnosis.ring.services if diagnosis.ring else ():
+            if service.name == selected.service:
+                names.update(resource.name for resource in service.resources)
+        return any(problem.place in names for problem in diagnosis.problems[:1])
 
     def _manual_step(self, selected: object) -> Remedy | None:
         """The next step, unless another node is selected than the one on which its commands run."""

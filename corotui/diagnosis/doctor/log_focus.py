@@ -11,6 +11,7 @@ from corotui.cluster.extent import Extent, lasting, moment, owner_of
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.log_context.focus import LEAD, LogFocus, services_focus, troubles_of
+from corotui.monitor.health import has_recurring_fault
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.services.check_result import failing_services
@@ -113,7 +114,7 @@ class FocusFinder:
 
 
 def diagnosis_focus(diagnosis: Diagnosis) -> LogFocus | None:
-    """Return the focus of the first problem, unless that is solved. Without a problem, it is that of the services."""
+    """Return the focus of the first problem, or None if that is solved. If nothing fails now, that of the services."""
     if diagnosis.ring is None:
         return None
     if any(node.hung for node in diagnosis.evidence):
@@ -122,9 +123,13 @@ def diagnosis_focus(diagnosis: Diagnosis) -> LogFocus | None:
     cib = diagnosis.ring.cib
     if diagnosis.guidance.awaited:
         return _focus_of_retry(diagnosis, finder)
+    of_services = None if cib is None else services_focus(cib, diagnosis.at, diagnosis.incidents)
     if not diagnosis.problems:
-        return None if cib is None else services_focus(cib, diagnosis.at, diagnosis.incidents)
+        return of_services
     problem = diagnosis.problems[0]
+    # If users complain now, the lines of a pause that is over would hide those of their service.
+    if of_services is not None and problem.may_be_over and not has_recurring_fault(diagnosis.ring):
+        return of_services
     if problem.code == NODE_UNREACHABLE or is_solved(problem):
         return None
     return finder.of_finding(problem)

@@ -12,7 +12,7 @@ Kind = tuple[str, ...]
 """The program, and then the words."""
 
 LOGINS: Final = (
-    r"^(sshd|sshd-session|sshd-auth|sudo|systemd-logind|\(systemd\)|\(sd-pam\)) "
+    r"^(sshd|sshd-session|sshd-auth|su|sudo|systemd-logind|\(systemd\)|\(sd-pam\)) "
     r"|^[^ ]+ pam_(unix|env|systemd)\([a-z-]+:session\)"
     r"|^systemd .*(session-c?[0-9]+\.scope|Session c?[0-9]+ of|UID [0-9])"
     r"|^systemd .*(user(-runtime-dir)?@|run-user-|user-[0-9]+\.slice)"

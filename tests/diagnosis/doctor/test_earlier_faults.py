@@ -11,6 +11,7 @@ import pytest
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import UNEXPLAINED, Finding, Remedy, Severity, in_brief
 from corotui.cluster.gaps import QueryGap, Topic
+from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks import general_checks
@@ -227,3 +228,9 @@ async def test_cluster_whose_conf_is_unread_is_not_taken_for_a_new_one(nodes, un
         changed.append(replace(node, facts=replace(facts, pacemaker_running=True, stored_resources=("db",))))
     codes = {finding.code for finding in general_checks.check(replace(context, nodes=tuple(changed)))}
     assert ("pacemaker-old-resources" in codes) is is_reported
+
+
+async def test_step_for_a_pause_selects_the_incident_of_its_time(nodes: Nodes) -> None:
+    now = (await context_with(nodes)).node("node3").now
+    (step,) = (await pause_of(nodes, 45)).remedies
+    assert f"--at '{format_datetime(now - 45)}'" in step.manual

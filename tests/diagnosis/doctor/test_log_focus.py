@@ -53,3 +53,10 @@ def test_lines_of_a_healthy_cluster_begin_after_its_last_failure():
     assert NOW - 300 < focus.period(NOW).since < NOW - 290
     assert focus.earlier_troubles == (repaired,)
     assert services_focus(CIB, NOW + LENGTH, [repaired]).period(NOW + LENGTH).since == NOW
+
+
+@pytest.mark.parametrize("is_over", [False, True])
+def test_pause_that_is_over_does_not_hide_the_new_lines_of_the_services(is_over: bool) -> None:
+    pause = Finding(Severity.WARNING, "scheduling-pause", "", "node3", role=Role.PROBLEM, basis=SEEN)
+    diagnosis = Diagnosis(NOW, frozenset(), (replace(pause, may_be_over=is_over),), ring=replace(RING, cib=CIB))
+    assert diagnosis_focus(diagnosis).is_narrow is is_over

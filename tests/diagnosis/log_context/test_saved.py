@@ -26,6 +26,7 @@ SYSLOG = "%b %e %H:%M:%S"
 DECISIVE = "replaced /etc/shop.pem with password=(left out)"
 FAULT = [
     (-40, "sudo", "anna : COMMAND=/usr/bin/tool k9Z"),
+    (-35, "su", "(to postgres) root on none"),
     (-30, "rotate", "replaced /etc/shop.pem with password=k9Zk9Z"),
     (0, "pacemaker-controld", "notice: Result of monitor operation for shop on a: not running"),
     (1, "pacemaker-controld", "notice: Result of stop operation for shop on a: ok"),

@@ -28,7 +28,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import joined
-from corotui.cluster.phrasing import format_clock, format_count
+from corotui.cluster.phrasing import format_clock, format_count, format_datetime
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.daemon import unit_changes
@@ -232,9 +232,11 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
     known_from = logged_at(lines[0]) + 1 if lines else 0.0  # log timestamps have a resolution of 1 s
     if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_during_startup(lines, str(at)):
         return
+    paused_at = at / 1000 - node.clock_offset
     manual = (
-        "`corotui why` shows what the node was doing. Common causes are snapshots, live migration and overcommitted "
-        "hosts. If totem.token is too short for such a pause, `corotui review` proposes a value."
+        f"If the token was lost, `corotui why --at '{format_datetime(paused_at)}'` shows what the node was doing. "
+        "Common causes are snapshots, live migration and overcommitted hosts. If totem.token is too short for such a "
+        "pause, `corotui review` proposes a value."
     )
     logged = [logged_at(line) - node.clock_offset for line in _lines_about_pauses(node.journal)]
     basis = REPORTED
@@ -249,7 +251,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         "declared dead.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
-        is_dormant=_has_left_since(context, node.name, at / 1000 - node.clock_offset),
+        is_dormant=_has_left_since(context, node.name, paused_at),
         may_be_over=node.now - at / 1000 > _AFTERMATH,
         basis=basis,
     )
