@@ -20,6 +20,7 @@ from tests.support.vms.replay import REFUSED
 pytestmark = [pytest.mark.vms, pytest.mark.timeout(3600)]
 
 DETECTION_LIMIT = 15  # seconds by the guests' clocks
+TIME_TO_FOLLOW = 30  # seconds after a promotion in which a disconnected standby is shown as catching up
 CONFIRMED = ("--allow-pacemaker", "--yes", "--json")
 
 
@@ -92,6 +93,7 @@ def test_move_loses_no_acknowledged_write(lab: Lab) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
     assert primary_and_standby(lab) == (standby, primary)
     assert verified_writes(lab) > earlier
+    time.sleep(TIME_TO_FOLLOW * SLOWDOWN)
 
 
 @pytest.mark.parametrize("fault", BREAKS.values(), ids=BREAKS)
