@@ -31,7 +31,7 @@ from tests.support.nodes.ring_setup import START, conf_text, inside, wait_for_me
 WIPE = """
 systemctl stop corosync || true
 while mountpoint -q /etc/corosync; do umount /etc/corosync; done
-rm -rf /etc/corosync/* /var/lib/corosync/* /var/log/corosync/* /var/lib/corotui-changes
+rm -rf /etc/corosync/* /var/lib/corosync/* /var/log/corosync/* /var/lib/corotui-changes /run/corotui/pve-attempt
 systemctl reset-failed corosync 2>/dev/null || true
 """
 SAVED_STATE = "/var/tmp/ring.tar"
