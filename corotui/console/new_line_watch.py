@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.console.session import Session
+from corotui.stack.logs.quotes import JUST_BEFORE
 
 if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -15,7 +16,6 @@ if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.log_context.result import LogExcerpt
 
 _SHORTEST_PAUSE = 30.0  # seconds between two queries; a loop can have a new focus with each round
-_JUST_BEFORE = 60.0  # seconds; an older line is often from an earlier fault
 
 
 class NewLineWatch:
@@ -71,7 +71,7 @@ class NewLineWatch:
         candidates = self.excerpt
         if self._only_recent:
             began = self._noticed_at if focus.at is None else focus.at
-            recent = [item for item in candidates.lines if item.line.at >= began - _JUST_BEFORE]
+            recent = [item for item in candidates.lines if item.line.at >= began - JUST_BEFORE]
             candidates = replace(candidates, lines=tuple(recent))
         self.lines = first_few(candidates, self._count, quoted).lines
         self._console.request_frame()

@@ -102,7 +102,11 @@ async def _complete(
     unknowns = [Unknown(UnknownKind.ERRORS_UNREAD, node) for node in dict.fromkeys(unread)]
     incident = replace(incident, unknowns=(*incident.unknowns, *unknowns))
     lines = lines_of(section.text)
-    quotes = daemon_errors(lines, daemon) if daemon else resource_errors(lines, is_unit=bool(config.unit))
+    if daemon:
+        quotes = daemon_errors(lines, daemon)
+    else:
+        failed_at = trigger.at + index.clocks.at(trigger.node, trigger.at)
+        quotes = resource_errors(lines, is_unit=bool(config.unit), failed_at=failed_at)
     errors = [*(quoted_error(quote, trigger.node, trigger.at) for quote in quotes), *incident.errors]
     errors += bystander_errors(index, incident, (line for node, output in by_node for line in _lines(node, output)))
     return with_background(index, incident, report.changes, errors, () if daemon else config.names)

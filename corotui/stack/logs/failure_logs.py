@@ -16,7 +16,7 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.last_errors import explanatory_weight, gravity, names_system_error, without_decoration
 from corotui.stack.logs.messages import AGENT_OUTPUT, PACEMAKER_PROGRAMS
 from corotui.stack.logs.model import JOURNAL
-from corotui.stack.logs.quotes import KERNEL_LOG, Gravity, Quote
+from corotui.stack.logs.quotes import JUST_BEFORE, KERNEL_LOG, Gravity, Quote
 from corotui.stack.logs.recognize import diagnostic_event, message_event
 from corotui.stack.messages.explain import explain_line
 from corotui.stack.messages.scope import explain_logged, is_stack_program
@@ -112,13 +112,15 @@ def since_last_replication(lines: Sequence[str]) -> Sequence[str]:
     return lines[max(starts, default=0) :]
 
 
-def resource_errors(lines: Sequence[str], *, is_unit: bool) -> list[Quote]:
+def resource_errors(lines: Sequence[str], *, is_unit: bool, failed_at: float = 0.0) -> list[Quote]:
     """Return the messages that explain a failed action, the best first.
 
-    Of equally severe messages, the program's own come before those of its agent, systemd and the kernel.
+    Of equally severe messages, the program's own come before those of its agent, systemd and the kernel. Those from
+    long before `failed_at`, a time by the node's clock, come after the other lines of the program and its agent.
     """
     journal, kernel = _journal_lines(lines)
     own = _unit_quotes(_last_run(journal)) if is_unit else [*_program_quotes(journal), *_agent_quotes(journal)]
+    own.sort(key=lambda quote: quote.line is not None and _time(quote.line) < failed_at - JUST_BEFORE)
     return ranked((*_file_quotes(lines), *own, *_kernel_quotes(kernel)))
 
 

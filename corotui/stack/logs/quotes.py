@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from corotui.stack.logs.formats import ParsedLine
 
 KERNEL_LOG: Final = "kernel log"
+JUST_BEFORE: Final = 60.0
+"""The seconds before a failure in which a line is likely to belong to it. Older lines often have other causes."""
 
 
 class Gravity(IntEnum):

@@ -18,6 +18,7 @@ from corotui.stack.logs.failure_logs import (
     resource_errors,
     since_last_replication,
 )
+from corotui.stack.logs.formats import parse_line
 from corotui.stack.logs.last_errors import gravity, without_decoration
 from corotui.stack.logs.quotes import Gravity
 
@@ -216,3 +217,10 @@ def test_timeout_of_a_wal_receiver_is_quoted_instead_of_the_end_of_the_wal() -> 
 )
 def test_drastic_word_does_not_make_an_error_of_a_message_with_the_level_log(message: str, expected: Gravity) -> None:
     assert gravity(message) is expected
+
+
+@pytest.mark.parametrize(("delay", "first"), [(10, "cannot open old.db"), (70, "cannot open new.db")])
+def test_error_from_long_before_a_failure_follows_an_equally_severe_one(delay: int, first: str) -> None:
+    lines = journal("01 postgres[7]: FATAL:  cannot open old.db", "59 postgres[9]: FATAL:  cannot open new.db")
+    failed_at = parse_line(lines[0]).stamp.exact + delay
+    assert resource_errors(lines, is_unit=False, failed_at=failed_at)[0].text == first
