@@ -10,6 +10,6 @@ if not _BUILD.startswith("$"):
 if sys.version_info < (3, 11):  # noqa: UP036 - older versions exit here, so the code above must run on them
     sys.stderr.write(
         "corotui requires Python 3.11 or newer, but this is Python " + sys.version.split()[0] + ". Use a newer "
-        "interpreter (such as python3.11), or let uv install one with `uv tool install --python 3.13 FOLDER`.\n"
+        "interpreter (such as python3.11), or let uv install one with `uv tool install --python 3.15 FOLDER`.\n"
     )
     sys.exit(4)
