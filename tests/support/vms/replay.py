@@ -156,17 +156,24 @@ class Replay:
 
 
 def plan_again(recording: Recording) -> Replay:
-    """Run the recorded command up to its prompt.
+    """Run the recorded command until its plan has passed the safety checks. `recover` would continue without a prompt.
 
     A recording holds no secret query, and so no simulation. The plan has only the resets that corotui's rules predict.
     """
     nodes = RecordedNodes(recording.replies)
     output = io.StringIO()
+    approved = []
+    real_approve = gate.approve
+
+    def approve_and_decline(*arguments: Any, **options: Any) -> None:
+        approved.append(real_approve(*arguments, **options))
+        raise RefusedError("Declined.")
+
     with (
         TemporaryDirectory() as folder,
         redirect_stdout(output),
         redirect_stderr(output),
-        patch.object(gate, "confirm", side_effect=RefusedError("Declined.")) as prompt,
+        patch.object(gate, "approve", approve_and_decline),
         patch.object(Predictor, "predict", AsyncMock(return_value=Prediction())),
         patch.object(gate, "raise_refusals", wraps=gate.raise_refusals) as checks,
     ):
@@ -181,4 +188,4 @@ def plan_again(recording: Recording) -> Replay:
     plan = checks.call_args.args[0]
     assert not getattr(plan, "changes_nothing", False), f"The plan changes nothing: {output.getvalue()}"
     resets = sorted(reset.node for reset in plan.impact.resets)
-    return Replay(resets, code == REFUSED and not prompt.called, replace(recording, replies=nodes.used))
+    return Replay(resets, code == REFUSED and not approved, replace(recording, replies=nodes.used))
