@@ -2,7 +2,7 @@
 
 import sys
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 _BUILD = "$Format:+%ct.g%h$"  # commit time and hash; set by git archive or .ci/build_hook.py, but not in a clone
 if not _BUILD.startswith("$"):
     __version__ += _BUILD
