@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
+from corotui.monitor.overview.model import unfenceable_nodes
 from corotui.workflow.state import WorkflowState
 
 if TYPE_CHECKING:
@@ -28,6 +29,9 @@ class FencingStage(Enum):
     UNCHECKED = auto()
     """There is no power matrix, or it is outdated."""
     FAILING = auto()
+    """The matrix fails, or the monitoring has found a node that cannot be fenced."""
+    UNTESTABLE = auto()
+    """Nothing in the matrix fails, but no device has reported the power state of a node, as with SBD."""
     UNPROVEN = auto()
     """The matrix passes, but a node has not passed a real fencing with the present configuration."""
     PROVEN = auto()
@@ -47,9 +51,14 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
         return FencingStage.DISABLED
     if state.power is None or is_power_outdated(state):
         return FencingStage.UNCHECKED
-    if not state.power.matrix.passed:
+    matrix = state.power.matrix
+    if not matrix.passed or (state.ring is not None and unfenceable_nodes(state.ring)):
         return FencingStage.FAILING
-    return FencingStage.UNPROVEN if unproven_nodes(state) else FencingStage.PROVEN
+    if not unproven_nodes(state):
+        return FencingStage.PROVEN
+    if matrix.targets and all(map(matrix.is_confirmed, matrix.targets)):
+        return FencingStage.UNPROVEN
+    return FencingStage.UNTESTABLE
 
 
 def last_fencings(state: WorkflowState) -> dict[str, LastTest]:

@@ -218,6 +218,7 @@ _FENCING_ACTIONS = {
     FencingStage.DISABLED: NextAction("Enable fencing", NextActionKind.CHANGE_DEVICES),
     FencingStage.UNCHECKED: _CHECK_DEVICES,
     FencingStage.FAILING: replace(_CHECK_DEVICES, label="Check again"),
+    FencingStage.UNTESTABLE: NextAction("Test the fencing", NextActionKind.TEST_FENCING),
     FencingStage.UNPROVEN: NextAction("Test the fencing", NextActionKind.TEST_FENCING),
     FencingStage.PROVEN: _CONTINUE,
 }

@@ -228,7 +228,8 @@ _FENCING_STATUS = {
     FencingStage.NO_DEVICES: (StepState.NEEDS_ATTENTION, "no devices"),
     FencingStage.DISABLED: (StepState.NEEDS_ATTENTION, "disabled"),
     FencingStage.UNCHECKED: (StepState.TODO, "not checked"),
-    FencingStage.FAILING: (StepState.FAILED, "the check has failed"),
+    FencingStage.FAILING: (StepState.FAILED, "not ready"),
+    FencingStage.UNTESTABLE: (StepState.TODO, "only a real fencing can test it"),
     FencingStage.UNPROVEN: (StepState.DONE, "checked, but not proven"),
     FencingStage.PROVEN: (StepState.DONE, "checked and proven"),
 }

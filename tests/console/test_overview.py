@@ -267,7 +267,7 @@ ONLY_NODE1 = replace(overviews.scores(1, 2, 1), devices=(FenceDevice("ipmi", "fe
         (fencing_states.without_devices(), FencingStage.NO_DEVICES),
         (fencing_states.checked(), FencingStage.PROVEN),
         (fencing_states.checked(status=TrialStatus.NEVER), FencingStage.UNPROVEN),
-        (fencing_states.checked(fencing_states.untestable(), status=TrialStatus.NEVER), FencingStage.UNCHECKED),
+        (fencing_states.checked(fencing_states.untestable(), status=TrialStatus.NEVER), FencingStage.UNTESTABLE),
         (fencing_states.outdated(), FencingStage.UNCHECKED),
         (console_states.ring(), FencingStage.NO_PACEMAKER),
     ],

@@ -39,6 +39,7 @@ _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
     FencingStage.DISABLED: ("fencing off", "needs"),
     FencingStage.FAILING: ("fencing not ready", "broken"),
     FencingStage.UNCHECKED: ("fencing on", ""),
+    FencingStage.UNTESTABLE: ("fencing on", ""),
     FencingStage.UNPROVEN: ("fencing checked", ""),
     FencingStage.PROVEN: ("fencing ready", ""),
 }
@@ -141,10 +142,6 @@ def known_fencing(state: WorkflowState, overview: Overview, now: float) -> Fenci
         return stage
     if overview.unfenceable:
         return FencingStage.FAILING
-    if stage is FencingStage.UNPROVEN and state.power is not None:
-        matrix = state.power.matrix
-        if not all(map(matrix.is_confirmed, matrix.targets)):  # a check also passes if a device cannot be tested
-            stage = FencingStage.UNCHECKED
     return stage if ring.quorate else FencingStage.UNREAD
 
 

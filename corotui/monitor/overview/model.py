@@ -79,7 +79,7 @@ class OverviewBuilder:
         unfenceable = self._overview.unfenceable
         if last is None or nodes != self._overview.nodes or not _has_same_services(ring, last):
             rows = grid_rows(ring, nodes)
-            unfenceable = _unfenceable(ring)
+            unfenceable = unfenceable_nodes(ring)
         overview = Overview(nodes, rows, _troubles(ring, nodes, rows), unfenceable)
         self._ring = ring
         if overview != self._overview:
@@ -92,7 +92,8 @@ def make_overview(ring: Ring) -> Overview:
     return OverviewBuilder().build(ring)
 
 
-def _unfenceable(ring: Ring) -> tuple[str, ...]:
+def unfenceable_nodes(ring: Ring) -> tuple[str, ...]:
+    """Return the nodes that no working fence device covers."""
     cib = ring.cib
     if cib is None:
         return ()
