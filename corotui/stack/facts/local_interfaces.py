@@ -15,22 +15,30 @@ _INET, _INET6 = netifaces.InterfaceType.AF_INET, netifaces.InterfaceType.AF_INET
 
 
 def with_local_interfaces(facts: NodeFacts) -> NodeFacts:
-    """Return the node's facts, updated with the interfaces and addresses that netifaces reports.
+    """Return the node's facts with the interfaces and addresses that only netifaces reports, for example without `ip`.
 
-    Details that the facts script collected about these interfaces are kept.
+    Everything that the facts script has read is kept, because netifaces reports less about it.
     """
-    collected = {interface.name: interface for interface in facts.interfaces}
-    names = sorted(netifaces.interfaces())
-    return replace(facts, interfaces=tuple(_with_addresses(collected.get(name) or Interface(name)) for name in names))
+    interfaces = {interface.name: interface for interface in facts.interfaces}
+    collected = {address.ip for interface in facts.interfaces for address in interface.addresses}
+    for label in sorted(netifaces.interfaces()):
+        # netifaces lists the label of an address, such as "eth0:vip", as an interface. No real name has a colon.
+        name = label.partition(":")[0]
+        found = _addresses(label)
+        new = [address for address in found if address.ip not in collected]
+        if label != name:
+            new = [replace(address, label=label) for address in new]
+        if name not in interfaces and found and not new:
+            continue  # a label need not begin with the name of its interface
+        interface = interfaces.get(name) or Interface(name)
+        interfaces[name] = replace(interface, addresses=(*interface.addresses, *new))
+    return replace(facts, interfaces=tuple(interfaces.values()))
 
 
-def _with_addresses(interface: Interface) -> Interface:
-    known = {address.ip: address for address in interface.addresses}
-    by_family = netifaces.ifaddresses(interface.name)
+def _addresses(label: str) -> list[Address]:
+    by_family = netifaces.ifaddresses(label)
     found = [_address(entry) for family in (_INET, _INET6) for entry in by_family.get(family, [])]
-    return replace(
-        interface, addresses=tuple(known.get(address.ip, address) for address in found if address is not None)
-    )
+    return [address for address in found if address is not None]
 
 
 def _address(entry: Mapping[Any, str]) -> Address | None:
