@@ -285,7 +285,7 @@ def _unassigned_addresses(context: LintContext) -> Iterator[Diagnostic]:
             yield context.at(placed.line, "value").error("address-elsewhere", message, why)
 
 
-_MAY_CARRY_MULTICAST = frozenset({"openstack", "digitalocean"})
+_MAY_CARRY_MULTICAST = frozenset({"openstack", "digitalocean", "oracle", "alibaba", "vultr", "scaleway"})
 """The cloud providers whose multicast support depends on how the network is configured."""
 
 

@@ -24,7 +24,7 @@ class Environment:
     cloud: str = ""
     """The cloud provider that the cluster runs on, or "" if no known provider is used.
 
-    One of "ec2", "azure", "google", "openstack", "hetzner" and "digitalocean".
+    A name such as "ec2", "azure", "google", "openstack" or "oracle".
     """
     latency_ms: float | None = None
     """The longest round-trip time between two nodes in ms, or None if unknown."""

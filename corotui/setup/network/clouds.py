@@ -22,8 +22,8 @@ class Provider(NamedTuple):
     """The provider's term for its firewall."""
     is_unicast: bool
     """True if the provider's networks are known not to support multicast or broadcast by default."""
-    allow_command: str
-    """Template of the command that allows inbound UDP. Upper-case words are placeholders for the operator."""
+    allow_command: str = ""
+    """Template of the command that allows inbound UDP, if known. Upper-case words are placeholders for the operator."""
 
 
 # On EC2, Azure and Google Cloud, multicast requires an additional service. Hetzner's networks are routed (layer 3).
@@ -67,7 +67,21 @@ _PROVIDERS = {
         False,
         "doctl compute firewall add-rules FIREWALL_ID --inbound-rules protocol:udp,ports:{first}-{last},{addresses}",
     ),
+    "oracle": Provider("Oracle Cloud", "security list", False),
+    "alibaba": Provider("Alibaba Cloud", "security group", False),
+    "vultr": Provider("Vultr", "firewall group", False),
+    "scaleway": Provider("Scaleway", "security group", False),
 }
+
+
+def open_advice(cloud: Cloud, ports: tuple[int, int], networks: Sequence[IpNetwork]) -> str:
+    """Return a sentence that explains how to allow UDP from these networks in the provider's firewall."""
+    provider = _PROVIDERS[cloud.provider]
+    if provider.allow_command:
+        return f"Run `{open_command(cloud, ports, networks)}` on the machine that you manage the cloud from."
+    sources = format_list([str(network) for network in networks]) or "the other nodes"
+    first, last = ports
+    return f"In the nodes' {provider.firewall} at {provider.name}, allow UDP ports {first} to {last} from {sources}."
 
 
 def open_command(cloud: Cloud, ports: tuple[int, int], networks: Sequence[IpNetwork]) -> str:

@@ -26,7 +26,7 @@ from corotui.setup.network.causes import (
     find_causes,
     pairs_by_path,
 )
-from corotui.setup.network.clouds import open_command
+from corotui.setup.network.clouds import open_advice
 from corotui.setup.network.crossed_links import LINKS_CROSSED, crossed_links
 from corotui.setup.network.findings import interface_remedy
 from corotui.setup.network.model import Endpoint
@@ -266,8 +266,7 @@ def _openings(cause: Cause, others: Sequence[Endpoint], facts: Mapping[str, Node
     affected = [cause.node] if cause.node else [end.node for end in others]
     clouds = [facts[node].cloud for node in affected if node in facts]
     if cloud := next(filter(None, clouds), None):
-        line = open_command(cloud, ports, networks)
-        yield Remedy("open the cloud firewall", manual=f"Run `{line}` on the machine that you manage the cloud from.")
+        yield Remedy("open the cloud firewall", manual=open_advice(cloud, ports, networks))
 
 
 def _capture_hint(cause: Cause, path: ProbePath) -> str:

@@ -17,6 +17,8 @@ from corotui.stack.facts.addresses import mac_address
 from corotui.stack.facts.model import Cloud, CloudInterface, IpAddress, IpNetwork
 
 _RESPONSE = regex(r"(.*?)\n@@ http://169\.254\.169\.254/(\S*) (\d{3})(?:\n|\Z)", re.DOTALL)
+_WITHOUT_METADATA = ("oracle", "alibaba", "vultr", "scaleway")
+"""The providers whose metadata service is not queried."""
 
 
 def parse_cloud(text: str) -> Cloud | None:
@@ -26,6 +28,8 @@ def parse_cloud(text: str) -> Cloud | None:
     """
     _, _, rest = text.partition("provider ")
     provider, _, body = rest.partition("\n")
+    if provider in _WITHOUT_METADATA:
+        return Cloud(provider)
     if provider not in _PARSERS:
         return None
     responses = defaultdict(

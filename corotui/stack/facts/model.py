@@ -171,7 +171,7 @@ class Cloud:
     """The cloud that a node runs in."""
 
     provider: str
-    """Name of the provider: "ec2", "azure", "google", "openstack", "hetzner" or "digitalocean"."""
+    """Name of the provider, such as "ec2", "azure", "google", "openstack" or "oracle"."""
     instance_id: str = ""
     instance_type: str = ""
     region: str = ""

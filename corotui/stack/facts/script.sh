@@ -285,9 +285,16 @@ ec2() {
     metadata "X-aws-ec2-metadata-token: $key" "$@"
 }
 
+# One in 4,096 random UUIDs also begins with "ec2". On EC2, the serial number is the UUID, in either case.
+is_ec2_uuid() {
+    case $1 in [Ee][Cc]2*) ;; *) return 1 ;; esac
+    [ -r "$SYS/class/dmi/id/product_serial" ] && read -r serial <"$SYS/class/dmi/id/product_serial" || return 1
+    [ "$(echo "$serial" | tr A-F a-f)" = "$(echo "$1" | tr A-F a-f)" ]
+}
+
 # Request only the listed items, because the full metadata document may contain passwords and startup scripts.
 cloud() {
-    vendor= product= tag=
+    vendor= product= tag= uuid=
     for source in sys_vendor product_name chassis_asset_tag product_uuid bios_version; do
         [ -r "$SYS/class/dmi/id/$source" ] && read -r value <"$SYS/class/dmi/id/$source" || continue
         echo "dmi $value"
@@ -295,9 +302,11 @@ cloud() {
         sys_vendor) vendor=$value ;;
         product_name) product=$value ;;
         chassis_asset_tag) tag=$value ;;
-        *) case $value in ec2* | EC2* | *.amazon) vendor="Amazon EC2" ;; esac ;;
+        product_uuid) uuid=$value ;;
+        bios_version) case $value in *.amazon) vendor="Amazon EC2" ;; esac ;;
         esac
     done
+    ! is_ec2_uuid "$uuid" || vendor="Amazon EC2"
     [ -r "$SYS/hypervisor/uuid" ] && read -r value <"$SYS/hypervisor/uuid" && case $value in ec2*) vendor="Amazon EC2" ;; esac
     case "$vendor/$product/$tag" in
     "Amazon EC2"/*)
@@ -338,6 +347,10 @@ cloud() {
         done
         metadata "Accept: */*" "$@"
         ;;
+    */OracleCloud.com) echo "provider oracle" ;;
+    */"Alibaba Cloud ECS"/*) echo "provider alibaba" ;;
+    Vultr/*) echo "provider vultr" ;;
+    Scaleway/*) echo "provider scaleway" ;;
     esac
 }
 

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.setup.network.clouds import open_command
+from corotui.setup.network.clouds import open_advice, open_command
 from corotui.setup.network.findings import findings
 from corotui.setup.network.proposals import propose_links
 from corotui.stack.facts.model import Cloud, CloudInterface, Interface
@@ -30,6 +30,10 @@ def findings_in(cloud: Cloud, eth0: Interface | None = None) -> tuple[Finding, .
         ("hetzner", "Hetzner Cloud", True),
         ("digitalocean", "DigitalOcean", False),
         ("openstack", "OpenStack", False),
+        ("oracle", "Oracle Cloud", False),
+        ("alibaba", "Alibaba Cloud", False),
+        ("vultr", "Vultr", False),
+        ("scaleway", "Scaleway", False),
     ],
 )
 def test_lack_of_multicast_is_reported_for_cloud_nodes(provider: str, name: str, is_certain: bool) -> None:
@@ -71,3 +75,9 @@ def test_hetzner_command_has_one_option_per_network() -> None:
     line = open_command(Cloud("hetzner"), (5405, 5412), [ip_network("10.0.0.0/24"), ip_network("10.0.1.0/24")])
     assert "--source-ips 10.0.0.0/24 --source-ips 10.0.1.0/24 FIREWALL" in line
     assert "--source-ips NETWORK FIREWALL" in open_command(Cloud("hetzner"), (5405, 5412), [])
+
+
+def test_advice_without_a_known_command_names_the_firewall_and_the_ports() -> None:
+    advice = open_advice(Cloud("oracle"), (5405, 5412), [ip_network("10.0.0.0/24")])
+    assert all(word in advice for word in ("security list", "5405 to 5412", "10.0.0.0/24"))
+    assert "`" not in advice

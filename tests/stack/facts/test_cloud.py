@@ -128,6 +128,8 @@ FIRMWARE = {
     "digitalocean": {"sys_vendor": "DigitalOcean", "product_name": "Droplet"},
 }
 
+EC2_UUID = "ec2a41f0-7b3c-4d19-8e55-0123456789ab"
+
 CURL = """
 echo "$@" >>{calls}
 case "$*" in *api/token*) echo s3cret; exit ;; esac
@@ -184,7 +186,7 @@ def blocks(text: str) -> dict[str, str]:
 
 async def run_cloud_section(tmp_path: Path, firmware: dict[str, str], responses: dict[str, str]) -> tuple[str, Path]:
     """Run the `cloud` section on a simulated host with this firmware and these metadata responses."""
-    for program in ("sh", "head", "date", "id", "uname", "sed", "cat", "readlink", "stat", "df", "tail", "sleep"):
+    for program in ("sh", "head", "date", "id", "uname", "sed", "cat", "readlink", "stat", "df", "tail", "sleep", "tr"):
         found = shutil.which(program)
         assert found
         (tmp_path / program).symlink_to(found)
@@ -234,12 +236,36 @@ async def test_ec2_token_is_sent_as_header(tmp_path: Path) -> None:
         {"sys_vendor": "QEMU", "product_name": "Standard PC"},
         {"sys_vendor": "Microsoft Corporation", "product_name": "Virtual Machine", "chassis_asset_tag": "none"},
         {"sys_vendor": "Dell Inc.", "product_name": "PowerEdge"},
+        {"sys_vendor": "Oracle Corporation", "product_name": "ORACLE SERVER X8-2"},
+        {"sys_vendor": "QEMU", "product_uuid": EC2_UUID},
+        {"sys_vendor": "QEMU", "product_uuid": EC2_UUID, "product_serial": "Not Specified"},
     ],
 )
 async def test_metadata_is_not_requested_outside_clouds(firmware: dict[str, str], tmp_path: Path) -> None:
     section, _ = await run_cloud_section(tmp_path, firmware, {})
     assert "provider" not in section
     assert not (tmp_path / "calls").exists()
+
+
+@pytest.mark.parametrize(
+    ("provider", "firmware"),
+    [
+        ("oracle", {"sys_vendor": "QEMU", "product_name": "Standard PC", "chassis_asset_tag": "OracleCloud.com"}),
+        ("alibaba", {"sys_vendor": "Alibaba Cloud", "product_name": "Alibaba Cloud ECS"}),
+        ("vultr", {"sys_vendor": "Vultr", "product_name": "VC2"}),
+        ("scaleway", {"sys_vendor": "Scaleway", "product_name": "SCW-DEV1-S"}),
+    ],
+)
+async def test_cloud_is_detected_from_the_firmware_without_any_request(provider, firmware, tmp_path):
+    section, _ = await run_cloud_section(tmp_path, firmware, {})
+    assert parse_cloud(section) == Cloud(provider)
+    assert not (tmp_path / "calls").exists()
+
+
+async def test_uuid_means_ec2_if_it_is_also_the_serial_number(tmp_path):
+    firmware = {"sys_vendor": "Xen", "product_uuid": EC2_UUID, "product_serial": EC2_UUID.upper()}
+    section, _ = await run_cloud_section(tmp_path, firmware, {})
+    assert parse_cloud(section).provider == "ec2"
 
 
 async def test_xen_instance_is_detected_as_ec2(tmp_path: Path) -> None:
