@@ -11,6 +11,7 @@ from corotui.stack.pacemaker.floating_address import ADDRESS_RESOURCE
 from corotui.stack.pacemaker.scenario import Scenario
 
 _NOT_NEW = "cluster-not-new"
+_OLD_OPTION = "stonith-enabled"
 _UNPROTECTED = (
     "Without fencing, a service can run on two nodes and destroy its data. Use this only for a trial. "
     "corotui shows a warning until you add a fence device."
@@ -25,7 +26,11 @@ def plan_trial(request: TrialRequest, sample: Sample) -> ActionPlan:
     if config.devices or config.relies_on_watchdog or sample.state.service_resources:
         what = "corotui switches fencing off for a trial only in a cluster without fence devices and services."
         return ActionPlan(request, failed_checks=(Refusal(_NOT_NEW, what),))
-    step = ActionStep(CHANGE, "Switch fencing off.", Scenario(edits_fencing=FenceEdit(enables=False)))
+    option = config.option_name("enabled")
+    what = f"Switch fencing off with {option}=false."
+    if option != _OLD_OPTION:  # most guides use the old name
+        what += f" That overrides {_OLD_OPTION}, so only {option}=true switches it on again."
+    step = ActionStep(CHANGE, what, Scenario(edits_fencing=FenceEdit(enables=False)))
     return ActionPlan(request, (step,), "Switched fencing off for a trial.", (_UNPROTECTED,))
 
 
