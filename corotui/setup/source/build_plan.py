@@ -31,6 +31,11 @@ _BY_SERIES: Mapping[int, tuple[str, ...]] = {
 }
 
 
+def enables_sctp_by_either_option(release: Release) -> bool:
+    """True if ./configure takes even --disable-libknet-sctp for "yes". Without the option, SCTP is then off."""
+    return release.component == "kronosnet" and release.is_at_least("1.32")
+
+
 def dependency_names(release: Release, form: str, *, systemd: bool = True) -> tuple[str, ...]:
     """Return the names of the build dependencies. `form` is the package format: "deb", "rpm" or "prefix".
 
@@ -50,6 +55,8 @@ def dependency_names(release: Release, form: str, *, systemd: bool = True) -> tu
         names.append("doxygen")  # the libqb spec file lists manual pages that doxygen generates
     if form == "rpm" and release.component == "kronosnet":
         names.append("bzip2-program")  # `make dist` in kronosnet also creates a .tar.bz2 archive
+    if form == "rpm" and enables_sctp_by_either_option(release):
+        names.append("sctp")  # the spec file always passes one of the two options
     return tuple(dict.fromkeys(name for name in names if systemd or name != "systemd"))
 
 

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from corotui.cluster.commands import command, quote
-from corotui.setup.source.build_plan import Platform
+from corotui.setup.source.build_plan import Platform, enables_sctp_by_either_option
 from corotui.setup.source.releases import Release
 
 _SYSTEMD_UNITS = {"deb": "/usr/lib/systemd/system", "prefix": "/etc/systemd/system"}
@@ -45,10 +45,7 @@ def configure_options(release: Release, platform: Platform, package_format: str)
 
 def _features(release: Release, platform: Platform, package_format: str) -> tuple[str, ...]:
     if release.component == "kronosnet":
-        disabled = ["--disable-man", "--disable-libnozzle", "--disable-libknet-sctp", "--disable-compress-lzo2"]
-        if package_format == "rpm":
-            disabled.append("--disable-rpm-debuginfo")
-        return tuple(disabled)
+        return _kronosnet_features(release, package_format)
     if release.component == "libqb":
         return ()
     units = _SYSTEMD_UNITS.get(package_format)
@@ -65,6 +62,19 @@ def _features(release: Release, platform: Platform, package_format: str) -> tupl
         options += [f"--with-initconfigdir={'/etc/sysconfig' if package_format == 'rpm' else '/etc/default'}"]
         if needs_common(release):
             options.append("CFLAGS=-g -O2 -fcommon")
+    return tuple(options)
+
+
+def _kronosnet_features(release: Release, package_format: str) -> tuple[str, ...]:
+    options = ["--disable-man", "--disable-libnozzle"]
+    if not enables_sctp_by_either_option(release):
+        options.append("--disable-libknet-sctp")
+    options.append("--disable-compress-lzo2")
+    if release.is_at_least("1.34"):
+        # The dissector is on by default, and needs the headers of Wireshark 4.6, which few distributions have.
+        options.append("--disable-wireshark-dissector")
+    if package_format == "rpm":
+        options.append("--disable-rpm-debuginfo")
     return tuple(options)
 
 

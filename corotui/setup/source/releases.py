@@ -58,6 +58,9 @@ class Release:
         """The major version number, or 0 if the version is invalid."""
         return _major(self.version)
 
+    def is_at_least(self, version: str) -> bool:
+        return version_key(self.version) >= version_key(version)
+
 
 @dataclass(frozen=True, slots=True)
 class Vulnerability:

@@ -13,7 +13,7 @@ from corotui.practice import PracticeCluster, execute
 
 BUILD_PACKAGES = (
     "gcc make pkg-config autoconf automake libtool doxygen bzip2 xz-utils libc6-dev libxml2-dev libnss3-dev libssl-dev "
-    "zlib1g-dev liblz4-dev libzstd-dev libbz2-dev liblzma-dev libsystemd-dev"
+    "zlib1g-dev liblz4-dev libzstd-dev libbz2-dev liblzma-dev libsystemd-dev libsctp-dev"
 )
 RUNTIME_PACKAGES = "libnss3 libxml2 xsltproc"
 SETUP = r"""
@@ -50,7 +50,7 @@ Provides: /bin/sh /bin/bash /usr/bin/bash /usr/bin/sh /sbin/ldconfig /usr/sbin/l
 Provides: rtld(GNU_HASH) systemd systemd-units pkgconfig libxslt
 Provides: gcc make glibc-devel pkgconf-pkg-config tar gzip xz bzip2 autoconf automake libtool rpm-build cpio doxygen
 Provides: libxml2-devel nss-devel openssl-devel zlib-devel lz4-devel libzstd-devel bzip2-devel xz-devel systemd-devel
-Provides: groff
+Provides: groff lksctp-tools-devel
 SPEC
     find /lib/*-linux-gnu /usr/lib/*-linux-gnu /lib64 -maxdepth 1 -name '*.so*' | /usr/lib/rpm/find-provides |
         sort -u | sed 's/^/Provides: /'
