@@ -11,6 +11,7 @@ from typing import TypeVar
 from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState
 from corotui.cluster.model import InstallMethod
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkError
 from corotui.setup.source.archives import UnverifiedArchive, fetch_unverified
@@ -24,6 +25,7 @@ from corotui.setup.source.pipeline import (
     download_step,
     install,
     make_build_plan,
+    query_build_plan,
     refuse_unavailable,
     remove,
     unbuilt_platforms,
@@ -110,9 +112,19 @@ class Builds(Operations):
         steps = (ARCHIVES, TOOLS, *(release.component for release in releases), INSTALL)
         shells = await self.shells.open()
         report = self.store.report
-        stopped = WorkError("The build was stopped.", changed=_BUILT_IS_KEPT)
-        async with self.store.busy(f"building {releases[-1].label} on {options.build_node}"):
-            with self.store.progress(ProgressKind.INSTALL, "Building and installing", steps):
+        connected = shells.for_nodes(facts)
+        connected.raise_first()
+        plan = await query_build_plan(connected.ok, facts, releases, options)
+        if unbuilt := unbuilt_platforms(plan, package_store_of(self.directory)):
+            activity = f"building {releases[-1].label} on {format_list([target.build_node for target in unbuilt])}"
+            title = "Building and installing"
+            stopped = WorkError("The build was stopped.", changed=_BUILT_IS_KEPT)
+        else:
+            activity = f"installing {releases[-1].label} on {format_count(len(facts), 'node')}"
+            title = "Installing"
+            stopped = WorkError("The installation was stopped.", changed=_BUILT_IS_KEPT)
+        async with self.store.busy(activity):
+            with self.store.progress(ProgressKind.INSTALL, title, steps):
                 work = install(
                     state.cluster, shells, facts, self.directory, report, options=options, may_stop=state.nodes_to_stop
                 )

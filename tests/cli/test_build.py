@@ -19,6 +19,10 @@ def test_build_list_works_without_cluster(run: CommandLine) -> None:
     known = {(release["component"], release["version"]): release for release in found}
     assert known["corosync", "3.1.7"]["goes_with"]["libqb"] == "2.0.6"
     assert known["kronosnet", "1.35"]["vulnerabilities"] == []
+    assert known["kronosnet", "1.36"]["series"] is None
+    states = [known["corosync", version]["series"]["maintenance"] for version in ("3.2.0", "3.1.9", "1.4.2")]
+    assert states == ["maintained", "superseded", "ended"]
+    assert [line.split()[1] for line in lines if line.startswith("Series ")] == ["3.2.", "3.1.", "2.4.", "1.4."]
 
 
 def test_build_archive_requires_sha256(run: CommandLine) -> None:

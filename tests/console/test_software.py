@@ -75,6 +75,8 @@ async def test_release_list_offers_releases_without_checksum() -> None:
     async with console(states.to_build(Install())) as ui:
         await ui.press("c", "end")
         assert "CVE-2025-30472" in ui.text
+        assert "no fixes since 2018" in ui.text
+        assert "4 known" not in ui.text
         await ui.press("enter")
         assert ui.workflow.state.cluster.install == Install(InstallMethod.SOURCE, "1.4.2")
 

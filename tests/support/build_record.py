@@ -15,6 +15,7 @@ _BUILD_CODE = (
     "tests/nodes/test_source*.py",
     "tests/support/source",
     "tests/support/nodes/*build*",
+    "tests/support/nodes/release_archives.py",
 )
 _RECORD = CHECKOUT / "tests" / "built.sha256"
 _KEEPS_ALL_TESTS = re.compile(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import re
 import secrets
 from argparse import Namespace
@@ -31,7 +32,11 @@ from corotui.engine.record.journal import Journal, RunState, RunSubject
 from corotui.engine.requests import KeyChoice, PlanOptions, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, RefusedError, UsageError, WorkError
+from corotui.setup.source.build_plan import platform_of
 from corotui.setup.source.oldest_release import release_for
+from corotui.setup.source.package_store import Package, package_store_of
+from corotui.setup.source.recipe import job_keys
+from corotui.setup.source.releases import releases_to_build
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.workflow.findings import conf_findings
@@ -373,6 +378,29 @@ async def test_source_install_runs_with_all_nodes_locked_and_its_result_is_verif
     await installed_packages(workflow)
     assert locked == list(NAMES)
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
+
+
+@pytest.mark.usefixtures("_offered_packages")
+@pytest.mark.parametrize(("is_built", "activity"), [(False, "building"), (True, "installing")])
+async def test_source_install_shows_building_only_without_an_earlier_build(
+    directory: Directory, machines: dict[str, Machine], is_built: bool, activity: str
+) -> None:
+    shown: list[str] = []
+
+    async def build(*_: object, **__: object) -> None:
+        shown.append(workflow.state.busy.split()[0])
+
+    install = Install(InstallMethod.SOURCE)
+    if is_built:
+        for key in job_keys(releases_to_build(install), platform_of(facts("node1")), "deb"):
+            package = Package("corosync", "x", "1", key, "x.deb", hashlib.sha256(b"x").hexdigest(), 1, key)
+            package_store_of(directory).save(key, [(package, b"x")])
+    gather = gatherer(lambda name: facts(name, corosync="3.1.10" if shown else ""))
+    workflow = opened(directory, machines, gather_facts=gather, install_from_source=build)
+    workflow.edit.set_install(install)
+    await workflow.nodes.discover()
+    await installed_packages(workflow)
+    assert shown == [activity]
 
 
 @pytest.mark.usefixtures("_offered_packages")

@@ -11,7 +11,14 @@ from corotui.cli.output import Output
 from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cluster.model import Cluster
 from corotui.errors import CorotuiError, UsageError
-from corotui.setup.source.releases import BuildOptions, options_from_cluster, own_release, read_manifest
+from corotui.setup.source.releases import (
+    BuildOptions,
+    Release,
+    end_of_fixes,
+    options_from_cluster,
+    own_release,
+    read_manifest,
+)
 from corotui.workflow.workflow import Workflow
 
 
@@ -87,10 +94,22 @@ def build_options(args: argparse.Namespace, cluster: Cluster) -> BuildOptions:
 def _list_releases(out: Output) -> int:
     manifest = read_manifest()
     releases = []
+    previous_series = None
     for release in manifest.releases:
+        series = manifest.series_of(release)
+        if series != previous_series:
+            out.lines(_series_heading(release, is_first=previous_series is None))
+        previous_series = series
         companions = dict(manifest.companions(release))
         known = manifest.vulnerabilities_of(release)
-        releases.append({**asdict(release), "goes_with": companions, "vulnerabilities": list(map(asdict, known))})
+        releases.append(
+            {
+                **asdict(release),
+                "goes_with": companions,
+                "vulnerabilities": list(map(asdict, known)),
+                "series": asdict(series) if series else None,
+            }
+        )
         line = f"{release.component:17} {release.version:8} {release.sha256 or 'checksum unknown (use --sha256)':64}"
         if companions:
             line += "  with " + ", ".join(f"{name} {version}" for name, version in companions.items())
@@ -98,6 +117,20 @@ def _list_releases(out: Output) -> int:
         out.lines([f"{'':26} affected by {vulnerability.phrase}" for vulnerability in known])
     out.document({"releases": releases})
     return 0
+
+
+def _series_heading(release: Release, *, is_first: bool) -> list[str]:
+    """Return the lines before the first release of a series, or before the first release after the last series."""
+    manifest = read_manifest()
+    series = manifest.series_of(release)
+    lines = [] if is_first else [""]
+    if series is None:
+        return lines
+    lines.append(f"Series {series.name}. Fixes: {manifest.fixes_of(series)}. Features: {series.features}.")
+    lines.append(f"  {series.description}")
+    if warning := end_of_fixes(release):
+        lines.append(f"  {warning}")
+    return lines
 
 
 _PLATFORM_LABELS = {

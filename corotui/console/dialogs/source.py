@@ -12,12 +12,13 @@ from textual.widget import Widget
 from corotui.cluster.model import Install, InstallMethod, sha256_fault
 from corotui.console.dialogs.base import Dialog, Sheet
 from corotui.console.dialogs.forms import Form
-from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.render.layout import RenderContext, Row, faint, mark, sections
 from corotui.console.widgets import FormFields, RowList
 from corotui.errors import UsageError
 from corotui.setup.source.archives import UnverifiedArchive
 from corotui.setup.source.releases import (
     Release,
+    end_of_fixes,
     named_release,
     read_manifest,
     required_components,
@@ -60,12 +61,17 @@ class ReleaseList(Dialog[str]):
         return [self._details]
 
     def body(self, context: RenderContext) -> Sequence[Row]:
+        manifest = read_manifest()
         lines = []
         for version, release in self._releases.items():
-            known = read_manifest().vulnerabilities_of_version(release)
-            count = sum(len(vulnerability.cves) for vulnerability in known)
-            lines.append((version, f"{count} known", checksum_source(release)))
-        return context.table(("release", "vulnerabilities", "source of the checksum"), lines, self._releases)
+            series = manifest.series_of(release)
+            count = manifest.count_vulnerabilities(release)
+            vulnerabilities = "not tracked" if count is None else f"{count} known"
+            if series is None:
+                lines.append((version, "unknown", vulnerabilities, ""))
+            else:
+                lines.append((version, manifest.fixes_of(series), vulnerabilities, series.features))
+        return context.table(("release", "fixes", "vulnerabilities", "features"), lines, self._releases)
 
     def on_mount(self) -> None:
         self.call_after_refresh(self.rows.select, self._current)
@@ -78,9 +84,16 @@ class ReleaseList(Dialog[str]):
         context = self.style_context.render_context(max(8, self.app.size.width - 3))
         release = self._releases[str(self.rows.selected)]
         rows = [Row(context.rule(release.label))]
-        for vulnerability in read_manifest().vulnerabilities_of_version(release):
-            rows += context.text(vulnerability.phrase, first=mark("needs"))
-        rows += context.note(f"Checksum: {checksum_source(release)}.")
+        if series := read_manifest().series_of(release):
+            rows += context.text(series.description)
+        known = read_manifest().vulnerabilities_of_version(release)
+        if warning := end_of_fixes(release):
+            cves = ", ".join(cve for vulnerability in known for cve in vulnerability.cves)
+            rows += context.text(f"{warning} It has at least {cves}.", first=mark("needs"))
+        else:
+            for vulnerability in known:
+                rows += context.text(vulnerability.phrase, first=mark("needs"))
+        rows.append(Row(faint(f"Checksum: {checksum_source(release)}.").truncate(context.width)))
         self._details.set_rows(rows)
 
     def on_key(self, event: events.Key) -> None:

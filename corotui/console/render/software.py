@@ -14,6 +14,7 @@ from corotui.errors import RefusedError, UsageError
 from corotui.setup.source.oldest_release import release_for
 from corotui.setup.source.releases import (
     Release,
+    end_of_fixes,
     known_vulnerabilities,
     read_manifest,
     releases_to_build,
@@ -138,6 +139,8 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
     if install.mirror:
         rows += context.note(without_login(install.mirror), first=faint(f"{indent}mirror "))
     listed = [read_manifest().find(release.component, release.version) or release for release in releases]
+    if warning := end_of_fixes(releases[0]):
+        rows += context.text(warning, style="needs", first=indent)
     if vulnerabilities := known_vulnerabilities(listed):
         rows += context.text(vulnerabilities, style="needs", first=indent)
     return item(method, rows)

@@ -71,15 +71,6 @@ def required_packages(releases: Sequence[Release], form: str, os: Os, *, systemd
     return tuple(sorted(names))
 
 
-def packages_named_in(line: str, os: Os) -> str:
-    """Return the packages that provide a header, program or library mentioned in a build log line, or ""."""
-    words = {word.removeprefix("-l") for word in re.findall(r"[\w./+-]+", line)}
-    for dependency in all_dependencies().values():
-        if words & {*dependency.headers, *dependency.programs, *dependency.pkgconfig, *dependency.libraries}:
-            return " ".join(dependency.packages_for(os))
-    return ""
-
-
 _FORMS = {"debian": "deb", "rhel": "rpm", "suse": "rpm"}
 # Minimum library versions for corosync 3.1. Sources: its spec file (3.1.7) for libknet, configure.ac for libqb.
 _OLDEST = {"libqb": "1.0.1", "kronosnet": "1.18"}

@@ -11,13 +11,12 @@ from pathlib import Path
 
 from corotui.cluster.commands import command, quote
 from corotui.cluster.events import EventSink, ProgressState, StepAdvanced, StepChanged
-from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of
 from corotui.directory.files import make_folder, replace_file
 from corotui.errors import CommandError, CommandTimeoutError, CorotuiError, NodeUnreachableError, WorkError
 from corotui.setup.source import recipe
 from corotui.setup.source.archives import fetch_on_node
-from corotui.setup.source.build_plan import packages_named_in
+from corotui.setup.source.build_log import find_missing, first_error, install_advice
 from corotui.setup.source.build_user import BuildUser
 from corotui.setup.source.package_store import Package, PackageStore
 from corotui.setup.source.recipe import BuildStep, Job, build_steps
@@ -32,19 +31,7 @@ LARGEST_PACKAGE = 64 << 20  # bytes
 LOG_LINES_KEPT = 5000  # lines
 _DISK_FULL_KIB = 2048  # with less free space than this, a failure is attributed to a full disk
 _FILE_NAME = re.compile(r"\w[\w.+~:-]*")
-_CAUSE = re.compile(
-    r"error: (?!in [`'‘])|Cannot allocate memory|No package '|Package requirements \(|cannot find -l"
-    r"|undefined reference|multiple definition|is missing on your system|: (?:command )?not found$"
-    r"|^(?:nice|tar|xz|gzip): |Permission denied$"
-)
-"""Matches build log lines that report the cause of a failure rather than a consequence."""
-_MISSING = re.compile(r"No such file|not found|cannot find|were not met|is missing|required")
-
-
-def first_error(lines: Sequence[str]) -> str:
-    """Return the first line that reports the cause of a failure, or else the last line."""
-    last_line = lines[-1] if lines else ""
-    return excerpt(next((line for line in lines if _CAUSE.search(line)), last_line).strip(), 500)
+_CONFIG_LOG_BYTES = 200_000  # the last check is followed by about 20 kB of variables
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,14 +164,23 @@ class Builder:
         fields = lines_of(result.text)[-1].split() if result.ok and result.text else []
         return len(fields) > 3 and fields[3].isdigit() and int(fields[3]) < _DISK_FULL_KIB
 
+    async def _config_log(self, job: Job) -> Sequence[str]:
+        """Return the end of config.log, or no lines if it cannot be read."""
+        try:
+            result = await self._run(command("tail", "-c", str(_CONFIG_LOG_BYTES), f"{job.source}/config.log"))
+        except CorotuiError:
+            return ()
+        return lines_of(result.text) if result.ok else ()
+
     async def _build_failure(self, job: Job, step: str, lines: Sequence[str]) -> WorkError:
         """Save the output of a failed step and return an error that quotes the cause."""
         self._log(job, step, lines)
         cause = first_error(lines)
+        remedy = "Fix the problem"
         if await self._disk_is_full(job):
             cause = DISK_FULL
-        missing = packages_named_in(cause, self.os) if _MISSING.search(cause) else ""
-        remedy = f"Install {missing} on {self.shell.node}" if missing else "Fix the problem"
+        elif missing := find_missing(lines, await self._config_log(job) if step == "configure" else ()):
+            remedy = install_advice(missing, self.os, self.shell.node)
         return WorkError(
             f"The {step} step of the {job.release.label} build failed: {cause}".rstrip(".: ") + ".",
             node=self.shell.node,

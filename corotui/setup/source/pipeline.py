@@ -51,10 +51,10 @@ async def build_all(
     """
     releases = select_releases(read_manifest(), options.version, options.own_releases, extra=options.extra_components)
     plan = await make_build_plan(shells, facts, releases, options)
-    _report_plan(plan, report)
     store = package_store_of(directory)
     baselines = baseline_store_of(directory)
     pending = unbuilt_platforms(plan, store)
+    _report_plan(plan, pending, report)
     refuse_unavailable(pending, facts)
     archives = await _fetch(plan.releases if pending else (), options, report)
     builders = {
@@ -102,7 +102,7 @@ def _stored(target: PlatformPlan, store: PackageStore) -> tuple[Package, ...]:
     return store.load_all(job_keys(target.releases, target.platform, target.package_format))
 
 
-async def make_build_plan(
+async def query_build_plan(
     shells: Mapping[str, Shell], facts: Mapping[str, NodeFacts], releases: Sequence[Release], options: BuildOptions
 ) -> BuildPlan:
     """Query the packages of the build nodes and return the build plan. Changes nothing."""
@@ -114,7 +114,14 @@ async def make_build_plan(
         ]
     )
     packages = {target.build_node: answer for target, answer in zip(platforms, answers, strict=True)}
-    plan = plan_from_facts(facts, releases, options, packages)
+    return plan_from_facts(facts, releases, options, packages)
+
+
+async def make_build_plan(
+    shells: Mapping[str, Shell], facts: Mapping[str, NodeFacts], releases: Sequence[Release], options: BuildOptions
+) -> BuildPlan:
+    """Return the build plan, and check whether each build node can install its dependencies. Changes nothing."""
+    plan = await query_build_plan(shells, facts, releases, options)
 
     async def checked(target: PlatformPlan) -> PlatformPlan:
         if not target.missing_dependencies:
@@ -140,9 +147,12 @@ def refusal_of(finding: Finding) -> RefusedError:
     return RefusedError(what, next_step=finding.remedies[0].manual, codes=(finding.code,))
 
 
-def _report_plan(plan: BuildPlan, report: EventSink) -> None:
+def _report_plan(plan: BuildPlan, unbuilt: Sequence[PlatformPlan], report: EventSink) -> None:
     for target in plan.platforms:
         built = ", ".join(release.label for release in target.releases)
+        if target not in unbuilt:
+            report(Note(text=f"Using the packages of {built} from an earlier build.", node=target.build_node))
+            continue
         text = (
             f"Building {built} as {target.package_format} packages for {len(target.nodes)} × {target.platform.label} "
             f"under the account {build_user.USER}."

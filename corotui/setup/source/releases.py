@@ -11,6 +11,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -85,6 +86,30 @@ class Vulnerability:
         return f"fixed in {self.fixed}" if self.fixed else "no fixed release listed; distributions may have a fix"
 
 
+class Maintenance(StrEnum):
+    """Whether the project still fixes a series."""
+
+    MAINTAINED = "maintained"
+    SUPERSEDED = "superseded"
+    """The fixes are released in a newer series, to which a running cluster can be upgraded."""
+    ENDED = "ended"
+
+
+@dataclass(frozen=True, slots=True)
+class Series:
+    """The releases of corosync with the same first two numbers."""
+
+    name: str
+    """Such as "3.1"."""
+    maintenance: Maintenance
+    year: int
+    """The year of the last release."""
+    features: str
+    """What the series can do, in a few words."""
+    description: str
+    """What else matters for the choice."""
+
+
 @dataclass(frozen=True, slots=True)
 class Manifest:
     """All known releases."""
@@ -95,6 +120,8 @@ class Manifest:
     """For each listed corosync version, the matching versions of the other components."""
     vulnerabilities: tuple[Vulnerability, ...] = ()
     """Known vulnerabilities of all components."""
+    series: tuple[Series, ...] = ()
+    """The series of corosync, newest first."""
 
     def find(self, component: str, version: str) -> Release | None:
         """Return the release of a component and version, or None if the manifest does not list it."""
@@ -120,6 +147,31 @@ class Manifest:
         Return {} if the release is not a corosync release.
         """
         return self._set(release.version) if release.component == "corosync" else {}
+
+    def series_of(self, release: Release) -> Series | None:
+        """Return the series of a corosync release. Return None for another component or an unlisted series."""
+        for series in self.series:
+            if release.component == "corosync" and version_key(release.version)[:2] == version_key(series.name):
+                return series
+        return None
+
+    def fixes_of(self, series: Series) -> str:
+        """Return a short phrase that states whether a series still gets fixes."""
+        if series.maintenance is Maintenance.ENDED:
+            return f"ended in {series.year}"
+        if series.maintenance is Maintenance.SUPERSEDED:
+            return f"only in {self.series[0].name}"
+        return "maintained"
+
+    def count_vulnerabilities(self, release: Release) -> int | None:
+        """Return the number of known vulnerabilities of a corosync release, or None if they are not tracked.
+
+        The project does not check a series that has ended. A low number would make such a series look safer.
+        """
+        series = self.series_of(release)
+        if series is None or series.maintenance is Maintenance.ENDED:
+            return None
+        return sum(len(vulnerability.cves) for vulnerability in self.vulnerabilities_of_version(release))
 
     def vulnerabilities_of(self, release: Release) -> tuple[Vulnerability, ...]:
         """Return the known vulnerabilities of a release. A user-supplied archive has none, since it may be patched."""
@@ -177,7 +229,11 @@ def read_manifest() -> Manifest:
         Vulnerability(entry["component"], tuple(entry["cves"]), entry.get("since", ""), entry.get("fixed", ""))
         for entry in data["vulnerability"]
     )
-    return Manifest(tuple(releases), sets, vulnerabilities)
+    series = tuple(
+        Series(entry["name"], Maintenance(entry["maintenance"]), entry["year"], entry["features"], entry["description"])
+        for entry in data["series"]
+    )
+    return Manifest(tuple(releases), sets, vulnerabilities, series)
 
 
 def named_release(source: str) -> Release:
@@ -316,6 +372,14 @@ def known_vulnerabilities(releases: Sequence[Release]) -> str:
             note = f"partly fixed in {newer}"
         parts.append(f"{release.label} ({note})")
     return f"Known vulnerabilities: {', '.join(parts)}" if parts else ""
+
+
+def end_of_fixes(release: Release) -> str:
+    """Return a warning if the release belongs to a series that has ended, or ""."""
+    series = read_manifest().series_of(release)
+    if series is None or series.maintenance is not Maintenance.ENDED:
+        return ""
+    return f"corosync {series.name} has had no fixes since {series.year}. Its vulnerabilities are not tracked."
 
 
 def named_releases(install: Install) -> list[Release]:

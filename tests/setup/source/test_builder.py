@@ -16,7 +16,7 @@ from corotui.setup.source.builder import DISK_FULL, Builder
 from corotui.setup.source.package_store import Package, PackageStore
 from corotui.setup.source.recipe import make_jobs
 from corotui.setup.source.releases import read_manifest, select_releases
-from tests.support.source.fake_build_node import DEBIAN, Rule, RuleShell
+from tests.support.source.fake_build_node import DEBIAN, Answer, Rule, RuleShell
 
 DEB = b"a package"
 SUM = hashlib.sha256(DEB).hexdigest()
@@ -83,6 +83,24 @@ async def test_failed_build_reports_first_error_and_saves_log(tmp_path: Path) ->
     assert failed.value.changed not in ("", NOTHING_CHANGED)
     assert (tmp_path / "logs" / "a-libqb-make.log").read_text().strip() == log.strip()
     assert [event.state for event in events if isinstance(event, StepChanged)][-1] is ProgressState.FAILED
+
+
+@pytest.mark.parametrize(
+    ("config_log", "is_named"),
+    [
+        ((0, "conftest.c:9:10: fatal error: stdio.h: No such file or directory\n"), True),
+        ((1, "tail: cannot open config.log"), False),
+        (NodeUnreachableError("the connection was lost", node="a", stage="run"), False),
+    ],
+)
+async def test_failed_configure_names_package_from_config_log(
+    tmp_path: Path, config_log: Answer, is_named: bool
+) -> None:
+    output = "configure: error: cannot run C compiled programs."
+    node = RuleShell("a", [("config.log", config_log), ("./configure", (77, output))])
+    with pytest.raises(WorkError, match="cannot run C") as failed:
+        await build(node, tmp_path)
+    assert ("libc6-dev" in failed.value.next_step) is is_named
 
 
 async def test_failed_upload_saves_log(tmp_path: Path) -> None:

@@ -16,9 +16,10 @@ from corotui.setup.source.build_plan import (
     package_format_of,
     plan_from_facts,
     platform_of,
+    required_packages,
     upstream_version,
 )
-from corotui.setup.source.recipe import Job, build_steps, job_keys, make_jobs
+from corotui.setup.source.recipe import Job, build_steps, configure_options, job_keys, make_jobs
 from corotui.setup.source.releases import BuildOptions, Release, own_release, read_manifest, select_releases
 from corotui.stack.facts.model import NodeFacts, Os
 
@@ -107,6 +108,28 @@ def test_rpm_build_of_older_release_series_uses_fcommon_compiler_flag() -> None:
     assert flags in lines(jobs_for("2.4.4", "rpm")[1])["make"]
     assert "-fcommon" not in lines(jobs_for("2.4.4", "rpm")[0])["make"], "libqb does not need the flag"
     assert "-fcommon" not in lines(jobs_for(form="rpm")[2])["make"]
+
+
+@pytest.mark.parametrize(
+    ("versions", "options", "rpm_needs_sctp"),
+    [
+        (("1.20", "1.25", "1.31"), ["--disable-libknet-sctp"], False),
+        (("1.32", "1.33"), [], True),
+        (("1.34", "1.35", "1.36"), ["--disable-wireshark-dissector"], True),
+    ],
+)
+def test_kronosnet_options_depend_on_version(
+    versions: tuple[str, ...], options: list[str], rpm_needs_sctp: bool
+) -> None:
+    """Since 1.32, --disable-libknet-sctp enables SCTP. The spec file passes it. 1.34 has added the dissector."""
+    for version in versions:
+        release = own_release(f"/x/kronosnet-{version}.tar.xz", "ab" * 32)
+        for form in ("deb", "rpm", "prefix"):
+            given = configure_options(release, PLATFORM, form)
+            assert [option for option in given if "sctp" in option or "wireshark" in option] == options
+            assert {"--disable-man", "--disable-libnozzle", "--disable-compress-lzo2"} <= set(given)
+        assert ("lksctp-tools-devel" in required_packages([release], "rpm", RHEL9)) is rpm_needs_sctp
+        assert "libsctp-dev" not in required_packages([release], "deb", DEBIAN)
 
 
 def test_configure_options_match_init_system() -> None:

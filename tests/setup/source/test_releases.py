@@ -9,6 +9,8 @@ import pytest
 from corotui.errors import RefusedError, UsageError
 from corotui.setup.source import releases
 from corotui.setup.source.releases import (
+    Maintenance,
+    end_of_fixes,
     known_vulnerabilities,
     own_release,
     read_manifest,
@@ -77,6 +79,26 @@ def test_known_vulnerabilities_distinguishes_partial_from_complete_fix() -> None
     complete = known_vulnerabilities([kronosnet]).replace(kronosnet.label, "").replace("1.35", "")
     partial = known_vulnerabilities([corosync]).replace(corosync.label, "").replace("3.2.0", "")
     assert complete != partial
+
+
+def test_every_corosync_release_has_a_series_and_only_the_newest_is_maintained() -> None:
+    manifest = read_manifest()
+    for release in manifest.releases:
+        assert (manifest.series_of(release) is not None) is (release.component == "corosync"), release.label
+    assert [series for series in manifest.series if series.maintenance is Maintenance.MAINTAINED] == [
+        manifest.series[0]
+    ]
+
+
+def test_older_release_never_has_fewer_vulnerabilities_than_newer_one() -> None:
+    manifest = read_manifest()
+    listed = [release for release in manifest.releases if release.component == "corosync"]
+    counts = [manifest.count_vulnerabilities(release) for release in listed]
+    tracked = [count for count in counts if count is not None]
+    assert counts[: len(tracked)] == sorted(tracked)
+    assert [release.major for release in listed if end_of_fixes(release)] == [2, 2, 2, 2, 1, 1]
+    assert len(tracked) == len(listed) - 6
+    assert manifest.count_vulnerabilities(own_release("/srv/corosync-2.3.6.tar.gz", SUM)) is None
 
 
 def test_user_supplied_archive_has_no_known_vulnerabilities() -> None:

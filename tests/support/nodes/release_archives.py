@@ -1,14 +1,17 @@
-"""Get upstream release archives from the source packages in the host's apt sources.
+"""Get upstream release archives from the source packages of all suites in the host's apt archive.
 
-A source package contains the unmodified upstream archive as *.orig.tar.*. The checksums in the manifest verify this.
+A source package contains the unmodified upstream archive as *.orig.tar.*. The checksums in the manifest identify it.
+The result is what a user gets by default. If one of those archives cannot be downloaded, it is the newest corosync
+release that can be downloaded together with its libraries, and the test run shows a warning.
 """
 
 from __future__ import annotations
 
-import platform
+import hashlib
 import re
 import subprocess
 import tempfile
+import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,9 +20,14 @@ import pytest
 
 from corotui.cluster.model import Install
 from corotui.practice import image
-from corotui.setup.source.releases import own_release, read_manifest, selectable_releases, version_to_build
-
-COMPONENTS = ("libqb", "kronosnet", "corosync")
+from corotui.setup.source.releases import (
+    Release,
+    own_release,
+    read_manifest,
+    select_releases,
+    selectable_releases,
+    version_to_build,
+)
 
 
 def release_archives(folder: Path) -> dict[str, bytes]:
@@ -44,8 +52,26 @@ _fetched: dict[str, bytes] = {}
 
 
 def _release_archives(folder: Path) -> dict[str, bytes]:
-    suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    lines = [archive.line(suite).replace("deb ", "deb-src ", 1) for archive in image.distribution_archives()]
+    options = _update_source_lists(folder)
+    default = version_to_build(Install())
+    for corosync in selectable_releases(Install()):
+        if not corosync.sha256 or corosync.major < 3:
+            continue
+        releases = select_releases(read_manifest(), corosync.version)
+        found = {release.archive: _download(release, options, folder / "got") for release in releases}
+        if not all(found.values()):
+            continue
+        if corosync.version != default:
+            message = f"The apt sources lack an archive of the default build, {default}. Using {', '.join(found)}."
+            warnings.warn(message, stacklevel=1)
+        return found
+    pytest.fail("The apt sources of this machine have no listed release of corosync 3 with its libraries.")
+
+
+def _update_source_lists(folder: Path) -> list[str]:
+    """Download the lists of source packages into a new apt directory, and return the options that select it."""
+    archives = [archive for archive in image.distribution_archives() if not archive.pocket]
+    lines = [archive.line(suite).replace("deb ", "deb-src ", 1) for archive in archives for suite in image.releases()]
     for name in ("lists/partial", "cache/archives/partial", "sources", "got"):
         (folder / name).mkdir(parents=True)
     folder.chmod(0o755)
@@ -55,31 +81,30 @@ def _release_archives(folder: Path) -> dict[str, bytes]:
         *("-o", f"Dir::State::lists={folder}/lists", "-o", f"Dir::Cache={folder}/cache"),
         *("-o", "APT::Sandbox::User=root", "-q"),
     ]
-    subprocess.run(["apt-get", *options, "update"], check=True, capture_output=True)
-    for component in COMPONENTS:
+    # Ignore failures: a mirror may lack a suite.
+    subprocess.run(["apt-get", *options, "update"], check=False, capture_output=True)
+    return options
+
+
+def _download(release: Release, options: list[str], folder: Path) -> bytes:
+    """Return the archive from a source package that has its checksum, or b"" if there is none."""
+    line = ["apt-cache", *options, "showsrc", "--only-source", release.component]
+    for record in subprocess.run(line, check=False, capture_output=True, text=True).stdout.split("\n\n"):
+        file = re.search(rf"^ {release.sha256} \d+ (\S+)$", record, re.MULTILINE)
+        version = re.search(r"^Version: (\S+)$", record, re.MULTILINE)
+        if file is None or version is None:
+            continue
         # Ignore failures: only the upstream archive is needed, and a mirror may lack the other files.
-        subprocess.run(
-            ["apt-get", *options, "source", "--download-only", component],
-            check=False,
-            capture_output=True,
-            cwd=folder / "got",
-        )
-    found: dict[str, bytes] = {}
-    for path in (folder / "got").glob("*.orig.tar.?z"):
-        name = re.sub(r"_([0-9.]+)\.orig\.", r"-\1.", path.name)
-        found[name] = path.read_bytes()
-    if len(found) != len(COMPONENTS):
-        pytest.fail(f"The apt sources of this machine provided only {sorted(found)}.")
-    return found
+        line = ["apt-get", *options, "source", "--download-only", "--only-source", f"{release.component}={version[1]}"]
+        subprocess.run(line, check=False, capture_output=True, cwd=folder)
+        path = folder / file[1]
+        if path.is_file() and hashlib.sha256(path.read_bytes()).hexdigest() == release.sha256:
+            return path.read_bytes()
+    return b""
 
 
 def corosync_version(archives: dict[str, bytes]) -> str:
-    """Return the corosync version, and assert that the other archives are those that the manifest lists for it."""
     (version,) = (own_release(name, "0" * 64).version for name in archives if name.startswith("corosync-"))
-    for component in COMPONENTS[:2]:
-        release = read_manifest().companion(version, component)
-        assert release is not None
-        assert release.archive in archives, f"corosync {version} needs {release.archive}, not {sorted(archives)}"
     return version
 
 
