@@ -117,11 +117,10 @@ def find_missing(lines: Sequence[str], config_log: Sequence[str] = ()) -> Missin
     if "no acceptable C compiler" in cause:  # the last check is that for another system's compiler
         return MissingFile(MissingKind.PROGRAM, "gcc")
     error = lines[index : index + _ERROR_LINES]
-    return (
-        _missing_in(error)
-        or _missing_in(_last_failed_check(lines[:index]))
-        or _missing_in(_last_logged_check(config_log))
-    )
+    for evidence in (error, _last_failed_check(lines[:index]), _last_logged_check(config_log)):
+        if missing := _missing_in(evidence):
+            return missing
+    return None
 
 
 def _last_failed_check(lines: Sequence[str]) -> list[str]:

@@ -43,6 +43,11 @@ def test_release_sets_in_manifest_refer_to_releases_with_checksums() -> None:
             assert release.sha256
 
 
+def test_listed_kronosnet_releases_compile_with_openssl_3() -> None:
+    """Before 1.21, kronosnet includes a header that only a preview of OpenSSL 3 had."""
+    assert all(release.is_at_least("1.21") for release in read_manifest().releases if release.component == "kronosnet")
+
+
 def test_vulnerabilities_apply_to_affected_version_range() -> None:
     known = read_manifest()
     fixed_in = {
