@@ -26,6 +26,7 @@ COMMON = (
     "errors",
     "manual",
     "strings",
+    "terminal",
 )
 """The packages and modules that every command may import."""
 LOGS = ("stack.logs", "stack.messages")

@@ -31,6 +31,7 @@ from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
 from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
+from corotui.terminal import STDIN
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""
@@ -287,9 +288,6 @@ def _line_width() -> int:
 def has_terminal() -> bool:
     """True if both stdin and stderr are terminals, so that a prompt is possible."""
     return sys.stdin.isatty() and sys.stderr.isatty()
-
-
-STDIN = 0  # file descriptor of stdin; prompts are shown only if it is a terminal
 
 
 def can_encode(text: str, encoding: str | None) -> bool:

@@ -9,8 +9,9 @@ import termios
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 
-from corotui.cli.output import STDIN, Output
+from corotui.cli.output import Output
 from corotui.ssh.prompts import Secret, overwrite
+from corotui.terminal import STDIN, restoring_terminal
 
 _MAX_LINE_BYTES = 4096  # Linux truncates terminal input lines at this length (N_TTY_BUF_SIZE)
 _POLL_SECONDS = 0.05  # polling is needed because asyncio cannot watch /dev/tty on macOS
@@ -82,8 +83,9 @@ def hidden_typing() -> Iterator[None]:
     silent = termios.tcgetattr(STDIN)
     silent[3] &= ~termios.ECHO
     try:
-        termios.tcsetattr(STDIN, termios.TCSAFLUSH, silent)
-        yield
+        with restoring_terminal(discard_typed_input):  # the shell would show a partly typed password
+            termios.tcsetattr(STDIN, termios.TCSAFLUSH, silent)
+            yield
     finally:
         with suppress(termios.error):  # the terminal is gone
             termios.tcsetattr(STDIN, termios.TCSAFLUSH, before)

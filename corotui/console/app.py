@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
+from functools import partial
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import CommandOutput, Event, Note, ProgressState, StepChanged
@@ -13,8 +15,9 @@ from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
-from corotui.console.terminal.app import HANGUP_EXIT_CODE, ConsoleApp, print_line
+from corotui.console.terminal.app import ConsoleApp, print_line
 from corotui.directory.directory import Directory
+from corotui.errors import CorotuiError
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 
@@ -77,13 +80,48 @@ async def run_unsaved(
 
 async def run_to_completion(app: ConsoleApp, *, mouse: bool) -> int:
     """Run the app until it exits, then wait for any work that is still running. Return the exit code."""
+    on_signal = partial(handle_signal, app)
+    app.ending.catch_signals(on_signal)
+    app.ending.enforce(on_signal, partial(is_changing, app), app.restore_terminal)
     code = await app.run_in_terminal(mouse=mouse)
     if app.session is not None:
         await finish(app.session.workflow, app.session.background, code)
     if app.home is not None:
         await app.home.background.stop_watches()
         await app.home.background.join()
-    return code
+    return code if app.ending.cause is None else 128 + app.ending.cause
+
+
+def handle_signal(app: ConsoleApp, number: int) -> None:
+    """Close the screen after SIGTERM or SIGHUP, and tell the running work."""
+    was_open = app.end(128 + number)
+    if app.session is None:
+        return
+    workflow = app.session.workflow
+    if number == signal.SIGHUP:
+        if was_open:  # an operator who has quit the console has chosen to let the work continue
+            workflow.hang_up()
+        return
+    if was_open:
+        workflow.stop()
+    else:
+        workflow.interrupt()
+    workflow.subscribe(lambda state: workflow.stop())  # an approved plan may still wait for a query to end
+
+
+def is_changing(app: ConsoleApp) -> bool:
+    """True if the process must not end yet, because it is changing a cluster. Any thread may call this."""
+    session = app.session
+    if session is None:
+        return False
+    if session.background.is_changing:
+        return True
+    directory = session.workflow.directory
+    try:
+        holder = directory.lock_holder
+        return holder is not None and holder.pid == os.getpid() and directory.is_locked
+    except (CorotuiError, OSError):  # then this process could not have taken the lock either
+        return False
 
 
 def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
@@ -120,27 +158,22 @@ def print_event(event: Event) -> None:
 
 
 async def finish(workflow: Workflow, background: BackgroundTasks, code: int) -> None:
-    """Wait for running work, even if the terminal is lost. Ctrl+C and SIGTERM stop the work at its next safe point.
+    """Wait for running work. Ctrl+C stops the work at its next safe point; for other signals, see `handle_signal`.
 
     `code` is the exit code of the screen. Progress is printed unless a signal has closed it.
     """
-    loop = asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGHUP, lambda: None)
-    loop.add_signal_handler(signal.SIGTERM, workflow.interrupt)
-    if code == HANGUP_EXIT_CODE:
-        workflow.hang_up()
     is_followed = background.running and code < 128
     if is_followed:
         activity = workflow.state.busy or "work on the nodes"
         print_line(f"corotui: Still running: {activity}. Press Ctrl+C to stop at the next safe point.")
-        loop.add_signal_handler(signal.SIGINT, workflow.interrupt)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGINT, workflow.interrupt)
     await background.stop_watches()  # can take 5 s if a node is down, so SIGINT must be handled by now
     if is_followed:
         unsubscribe = workflow.subscribe(lambda state: None, print_event)
         await background.join()
         unsubscribe()
         print_line(workflow.state.error or "corotui: The operation has finished.")
-    elif code == HANGUP_EXIT_CODE:
+    elif code == 128 + signal.SIGHUP:
         await background.join()
     await workflow.close()
     await background.join()

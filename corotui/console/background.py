@@ -64,6 +64,7 @@ class BackgroundTasks:
         self._report_failure = report_failure
         self._log = log
         self._tasks: set[asyncio.Task[object]] = set()
+        self._changes: set[asyncio.Task[object]] = set()
         self._watches: dict[str, asyncio.Task[object]] = {}
         self._allows_watches = True
 
@@ -73,16 +74,26 @@ class BackgroundTasks:
         return bool(self._tasks)
 
     @property
+    def is_changing(self) -> bool:
+        """True if a task that changes nodes is running or about to run. Any thread may read this."""
+        return bool(self._changes)
+
+    @property
     def is_caller(self) -> bool:
         """True if the calling code runs in a task created by `start`, rather than in a key handler."""
         return asyncio.current_task() in self._tasks
 
-    def start(self, operation: Operation, *, is_automatic: bool = False) -> None:
-        """Start a task. Its exceptions are reported as messages and never propagate to the screen."""
+    def start(self, operation: Operation, *, is_automatic: bool = False, is_change: bool = False) -> None:
+        """Start a task. Its exceptions are reported as messages and never propagate to the screen.
+
+        After a signal, the process waits as long as necessary only for a task with `is_change`.
+        """
         if not is_automatic:
             self._on_request()
         task = asyncio.get_running_loop().create_task(self._run(operation))
         self._tasks.add(task)
+        if is_change:
+            self._changes.add(task)
         task.add_done_callback(self._ended)
 
     @property
@@ -131,6 +142,7 @@ class BackgroundTasks:
 
     def _ended(self, task: asyncio.Task[object]) -> None:
         self._tasks.discard(task)
+        self._changes.discard(task)
         error = None if task.cancelled() else task.exception()
         if not isinstance(error, Exception):
             return

@@ -10,16 +10,27 @@ import shlex
 import shutil
 import tempfile
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from corotui.cluster.redaction import redact
 from corotui.conf.size import MAX_CONF_SIZE
-from corotui.directory.files import os_error_text, read_limited
-from corotui.errors import UsageError
+from corotui.console.terminal.app import ConsoleEndedError
+from corotui.directory.files import make_folder, os_error_text, read_limited, read_optional, replace_file
+from corotui.errors import CorotuiError, UsageError
 from corotui.strings import common_prefix
 
 _FALLBACKS = ("editor", "nano", "vi")
+_NANO_SUFFIX = ".save"  # nano writes its text there on SIGHUP, but never offers to load it
+_MAX_RECOVERY_SIZE = 16 * MAX_CONF_SIZE
+
+
+class EditInterruptedError(Exception):
+    """The console is ending while the editor is open. `data` is the text that the editor has written."""
+
+    def __init__(self, data: bytes) -> None:
+        super().__init__()
+        self.data = data
 
 
 def _failure(what: str) -> UsageError:
@@ -77,16 +88,57 @@ def _read(file: Path) -> bytes:
         return read_limited(stream, MAX_CONF_SIZE, "The edited file")
 
 
+def recovery_files(folder: Path) -> list[Path]:
+    """Return the files that an interrupted editor has left, such as vim's swap file."""
+    try:
+        return [file for file in folder.iterdir() if file.name != "corosync.conf" and file.is_file()]
+    except OSError:
+        return []
+
+
+def _copy_recovery_files(source: Path, target: Path) -> None:
+    for file in recovery_files(source):
+        with suppress(OSError, CorotuiError):  # like the draft, they are not kept on a full disk
+            make_folder(target, mode=0o700)
+            replace_file(target / file.name, read_optional(file, limit=_MAX_RECOVERY_SIZE) or b"", mode=0o600)
+
+
+def _rescue(file: Path, shown: bytes, recovery: Path) -> bytes:
+    """Keep the recovery files of an interrupted editor, and return the last text that it has written."""
+    with suppress(OSError):
+        file.with_name(file.name + _NANO_SUFFIX).replace(file)
+    shutil.rmtree(recovery, ignore_errors=True)
+    _copy_recovery_files(file.parent, recovery)
+    try:
+        return _read(file) or shown  # an editor that is killed while it writes leaves an empty file
+    except (OSError, CorotuiError):
+        return shown
+
+
+def _with_secrets(data: bytes, secrets: Mapping[bytes, bytes]) -> bytes:
+    for placeholder, secret in secrets.items():
+        data = data.replace(placeholder, secret)
+    return data
+
+
 async def edit_externally(
-    data: bytes, environ: Mapping[str, str], run: Callable[[Sequence[str]], Awaitable[int]]
+    data: bytes, environ: Mapping[str, str], run: Callable[[Sequence[str]], Awaitable[int]], recovery: Path
 ) -> bytes:
-    """Return the text after the operator has edited it. `run` runs a command in the terminal. Raises CorotuiError."""
+    """Return the text after the operator has edited it. Raises CorotuiError or EditInterruptedError.
+
+    `run` runs a command in the terminal. The folder `recovery` keeps the files of an interrupted editor. They are put
+    beside the next copy, where the editor looks for them.
+    """
     command = editor_command(environ)
     name = Path(command[0]).name
     shown, secrets = _hide_secrets(data)
     try:
         with _private_copy(shown) as file:
-            code = await run([*command, str(file)])
+            _copy_recovery_files(recovery, file.parent)
+            try:
+                code = await run([*command, str(file)])
+            except ConsoleEndedError:
+                raise EditInterruptedError(_with_secrets(_rescue(file, shown, recovery), secrets)) from None
             if code < 0:
                 raise _failure(f"{name} was ended by signal {-code}")
             if code > 0:
@@ -94,6 +146,5 @@ async def edit_externally(
             edited = _read(file)
     except OSError as error:
         raise _failure(f"Editing with {name} failed: {os_error_text(error)}") from None
-    for placeholder, secret in secrets.items():
-        edited = edited.replace(placeholder, secret)
-    return edited
+    shutil.rmtree(recovery, ignore_errors=True)
+    return _with_secrets(edited, secrets)

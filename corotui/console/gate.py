@@ -83,5 +83,5 @@ def confirm_plan(
     text = replace(text, steps=(*text.steps, *describe_gaps(dialog.gaps)))
     if notice:
         text = replace(text, risks=(notice, *text.risks))
-    start = partial(console.background.start, run)
+    start = partial(console.background.start, run, is_change=True)
     console.confirm(dialog.title, start, text=text, is_dangerous=is_dangerous(plan), on_move=dialog.on_move)

@@ -16,6 +16,7 @@ from corotui.console.render.findings import find_selected
 from corotui.console.render.grid import GridItem
 from corotui.console.render.ring import LinkItem
 from corotui.console.session import READONLY_REASON, Session
+from corotui.console.terminal.app import ConsoleEndedError
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.files import os_error_text
 from corotui.errors import NodeUnreachableError, UsageError
@@ -86,6 +87,8 @@ async def _run_shell(console: Session, node: str, typed: str) -> None:
         with tempfile.NamedTemporaryFile("r", prefix="corotui-", errors="replace") as log:
             code = await console.run_in_foreground(await connections.shell_command(node, typed, Path(log.name)))
             errors = log.read(_MAX_LOG).strip().splitlines()
+    except ConsoleEndedError:
+        return
     except OSError as error:
         raise UsageError(f"Cannot open a shell on {node}: {os_error_text(error)}.", changed="") from None
     console.request_frame()

@@ -370,7 +370,7 @@ class Session:
         self._app.open_dialog(dialog, answered)
 
     async def run_in_foreground(self, command: Sequence[str]) -> int:
-        """Give the terminal to a program, and return its exit code. Monitoring continues. Raises OSError."""
+        """Give the terminal to a program, and return its exit code. See `ConsoleApp.run_in_foreground`."""
         return await self._app.run_in_foreground(command)
 
     def set_readonly(self, readonly: bool) -> None:

@@ -297,7 +297,7 @@ class TourScreen(MainScreen):
                 console.show_message(READONLY_REASON)
                 return
             self._is_breaking = True
-            console.background.start(partial(self._break, tour))
+            console.background.start(partial(self._break, tour), is_change=True)
 
     async def _break(self, tour: Tour) -> None:
         """Inject the tour's fault into the practice cluster.

@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 import pty
 import re
+import signal
 import subprocess
 import sys
+import termios
 from collections import Counter
 from pathlib import Path
 
@@ -24,6 +26,7 @@ from corotui.cluster.finding_codes import code_rows, row_of
 from corotui.manual import CHANGELOG, COMMAND_PAGES, GUIDE, page_file, page_names, read_topic
 from corotui.stack.messages.dictionary import load_messages
 from tests.support.command_line import CommandLine, in_shell
+from tests.support.terminal import is_running, terminal
 
 
 def test_index_lists_every_page() -> None:
@@ -96,12 +99,23 @@ def test_page_is_printed_in_ascii_if_stdout_requires_it() -> None:
 
 
 def test_long_page_opens_in_pager_on_terminal(tmp_path: Path) -> None:
-    master, terminal = pty.openpty()
+    master, slave = pty.openpty()
     environment = os.environ | {"MANPAGER": f"cat > {tmp_path}/paged", "TERM": "xterm", "LINES": "24"}
     words = [sys.executable, "-m", "corotui", "man", "index"]
-    with os.fdopen(master), os.fdopen(terminal):
-        subprocess.run(words, stdin=terminal, stdout=terminal, env=environment, check=True, timeout=60)
+    with os.fdopen(master), os.fdopen(slave):
+        subprocess.run(words, stdin=slave, stdout=slave, env=environment, check=True, timeout=60)
     assert "no-quorum" in (tmp_path / "paged").read_text()
+
+
+@pytest.mark.slow
+def test_sigterm_ends_the_pager_and_restores_the_terminal(tmp_path: Path) -> None:
+    pager = f"echo $$ >{tmp_path}/pid; stty -echo; echo paging; exec sleep 60"
+    with terminal("man", "index", controlling=False, MANPAGER=pager) as session:
+        session.wait_for("paging")
+        session.process.terminate()
+        assert session.process.wait(60) == -signal.SIGTERM
+        assert not is_running(int((tmp_path / "pid").read_text()))
+        assert termios.tcgetattr(session.master)[3] & termios.ECHO
 
 
 def test_completion_offers_commands_and_pages() -> None:

@@ -158,6 +158,15 @@ def test_ctrl_c_ends_prompt_and_restores_echo(kind: str, question: str) -> None:
         assert "Traceback" not in session.screen.text
 
 
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)
+def test_signal_ends_password_prompt_and_restores_echo(number: signal.Signals) -> None:
+    with terminal("passphrase", program=("-c", PROMPT_PROGRAM)) as session:
+        session.wait_for("id_ed25519:")
+        session.process.send_signal(number)
+        assert session.end() == -number
+        assert termios.tcgetattr(session.master)[3] & termios.ECHO
+
+
 QUEUED_PROMPTS_PROGRAM = """
 import asyncio
 from corotui.cli.session import stop_on_signals

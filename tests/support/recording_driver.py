@@ -56,15 +56,12 @@ class RecordingDriver(ConsoleDriver):
 
 
 class RecordedApp(ConsoleApp):
-    """A console that never loses its terminal, and raises internal errors instead of surviving them."""
+    """A console that raises internal errors instead of surviving them."""
 
     first_error: Exception | None = None
 
     def handle_internal_error(self, error: Exception) -> bool:
         self.first_error = self.first_error or error
-        return False
-
-    def exit_if_terminal_gone(self) -> bool:
         return False
 
     def action_suspend_process(self) -> None:

@@ -15,6 +15,7 @@ from corotui.console.render.layout import to_ascii
 from corotui.console.render.manual import render_section
 from corotui.errors import UsageError
 from corotui.manual import ManualMatch, ManualSection, page_topic, read_topic, search_manual
+from corotui.terminal import restoring_terminal
 
 _MAX_MATCHES = 5  # what fits in 24 lines
 
@@ -44,7 +45,8 @@ def _show_sections(sections: Sequence[ManualSection], out: Output) -> None:
     if not can_encode(text, sys.stdout.encoding):
         text = to_ascii(text)
     if sys.stdout.isatty() and text.count("\n") >= shutil.get_terminal_size().lines:
-        pydoc.pager(text)
+        with restoring_terminal():
+            pydoc.pager(text)
     else:
         out.file(text.encode(sys.stdout.encoding))
 

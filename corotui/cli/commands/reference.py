@@ -16,6 +16,7 @@ from corotui.cli.definitions import COMMANDS, help_parser
 from corotui.cli.output import Output
 from corotui.cli.parser import Parser
 from corotui.manual import COMMAND_PAGES, page_topic
+from corotui.terminal import restoring_terminal
 
 
 def completion(args: argparse.Namespace, out: Output) -> int:
@@ -36,7 +37,8 @@ def man(args: argparse.Namespace, out: Output) -> int:
     with tempfile.NamedTemporaryFile("w", suffix=".1", encoding="utf-8") as file:
         file.write(page)
         file.flush()
-        return subprocess.run(["man", file.name], check=False).returncode
+        with restoring_terminal(file.close):
+            return subprocess.run(["man", file.name], check=False).returncode
 
 
 def manual_pages() -> dict[str, str]:

@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from textual import events
 from textual.app import ComposeResult
@@ -26,7 +27,7 @@ from corotui.conf.version import Version
 from corotui.console.command_line import describe_option
 from corotui.console.dialogs.base import Sheet
 from corotui.console.editor import EditedConf, Editor, to_text
-from corotui.console.external_editor import edit_externally
+from corotui.console.external_editor import EditInterruptedError, edit_externally, recovery_files
 from corotui.console.keys import KeyBinding, display_key, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.panes.rollout import nodes_by_conf, render_diff
@@ -149,6 +150,13 @@ class ConfigurationPane(StepPane):
         self._load_file()
         if self.conf.restore_draft():
             self.console.show_message("Restored the unsaved text of your last session.")
+        if recovery_files(self._editor_recovery):
+            key = self._shown_key("ctrl+o")
+            self.console.show_message(f"Your editor was ended with unsaved text. Press {key} to recover it there.")
+
+    @property
+    def _editor_recovery(self) -> Path:
+        return self.workflow.directory.state_dir / "editor"
 
     @property
     def is_typing(self) -> bool:
@@ -427,7 +435,11 @@ class ConfigurationPane(StepPane):
     async def _edit_externally(self) -> None:
         before = self.conf.data
         try:
-            data = await edit_externally(before, os.environ, self.console_app.run_in_foreground)
+            data = await edit_externally(before, os.environ, self.console_app.run_in_foreground, self._editor_recovery)
+        except EditInterruptedError as interrupted:
+            if interrupted.data != before:
+                self.conf.replace(interrupted.data)
+                self.conf.keep_draft()
         except CorotuiError as error:
             self.console.show_message(str(error))
         else:

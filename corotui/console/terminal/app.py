@@ -11,7 +11,6 @@ import contextlib
 import os
 import signal
 import sys
-import termios
 import traceback
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -31,16 +30,19 @@ from textual.widget import Widget
 
 from corotui.cluster.text import outgoing_line
 from corotui.console.style import PALETTES, StyleContext
-from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
+from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen, reset_terminal
+from corotui.console.terminal.ending import Ending
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
 from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
-
-HANGUP_EXIT_CODE = 129
-"""128 + SIGHUP, the exit code that a shell reports for a program that lost its terminal."""
+from corotui.terminal import POLL_SECONDS, SavedSettings, end_programs, is_terminal_lost
 
 _KEY_LIMIT = 2.0  # maximum seconds that a key waits for the previous key
 _MAX_BACKLOG = 200_000  # unwritten bytes above which frames are skipped
 _MAX_INTERNAL_ERRORS = 20  # distinct internal errors after which the console exits
+
+
+class ConsoleEndedError(Exception):
+    """The console is ending, so the program that had the terminal was ended too."""
 
 
 class _WholeCells(ScrollBarRender):
@@ -120,6 +122,12 @@ class ConsoleApp(ErrorBarrier, App[int]):
         self._frame_diff = FrameDiff(color_erase=erases_in_color(os.environ))
         self._waiting_keys: deque[events.Key] = deque()
         self._key_task: asyncio.Task[None] | None = None
+        self.ending = Ending()
+        """Knows whether a signal or a lost terminal is ending the process."""
+        self._exit_code: int | None = None
+        self._has_ended = asyncio.Event()
+        self._shell_settings = SavedSettings()
+        self._has_program = False  # True while another program has the terminal
 
     @property
     def shown(self) -> Page:
@@ -145,28 +153,23 @@ class ConsoleApp(ErrorBarrier, App[int]):
         self.driver_class = ConsoleDriver
         # With mouse reporting on, GNU screen 4.9.0 delays Esc until the next key, even inside tmux.
         await self.run_async(mouse=mouse and "STY" not in os.environ and not is_gnu_screen(os.environ))
+        self._exit_code = self.return_code or 0 if self.return_value is None else self.return_value
         self.detach()
         if self.fatal_error:
             print_line(self.fatal_error)
-        return self.return_code or 0 if self.return_value is None else self.return_value
+        return self._exit_code
 
     def on_mount(self) -> None:
-        """Install signal handlers before the first frame, because the terminal can be lost right after it."""
         self.set_interval(1.0, self._tick)
-        if not self.is_headless:
-            loop = asyncio.get_running_loop()
-            for number in (signal.SIGTERM, signal.SIGHUP):
-                loop.add_signal_handler(number, self.end, 128 + number)
 
     def on_ready(self) -> None:
         self._is_ready = True
         self.app_resume_signal.subscribe(self, lambda _: self.redraw())  # the shell wrote over the screen
 
     def _tick(self) -> None:
-        if not self.exit_if_terminal_gone():
-            self.shown.update_ages()
-            if self._is_behind:
-                self.redraw()
+        self.shown.update_ages()
+        if self._is_behind:
+            self.redraw()
 
     def detach(self) -> None:
         """Stop updating the screen and prompting the operator."""
@@ -189,21 +192,26 @@ class ConsoleApp(ErrorBarrier, App[int]):
         """True if work on nodes is running that continues after the screen closes."""
         return self.session is not None and self.session.is_working
 
-    def end(self, code: int) -> None:
-        """Close the screen and exit with `code`."""
-        self.detach()
-        self.exit(code)
+    @property
+    def is_ending(self) -> bool:
+        """True if the screen has closed permanently, or is about to."""
+        return self._exit_code is not None or self.ending.is_due
 
-    def exit_if_terminal_gone(self) -> bool:
-        """Exit and return True if the terminal was lost without a signal."""
-        if self.is_headless:
+    def end(self, code: int) -> bool:
+        """Close the screen and exit with `code`. Return False if an earlier call has done that."""
+        if self._exit_code is not None:
             return False
-        try:
-            termios.tcgetattr(sys.__stdin__.fileno() if sys.__stdin__ else 0)
-        except (termios.error, OSError, ValueError):
-            self.end(HANGUP_EXIT_CODE)
-            return True
-        return False
+        self._exit_code = code
+        self._has_ended.set()
+        self.detach()
+        if not self._has_program:  # otherwise `run_in_foreground` ends the program first
+            self.exit(code)
+        return True
+
+    def restore_terminal(self) -> None:
+        """Restore the terminal without the event loop, unless the screen has already closed."""
+        if self._has_program or (isinstance(self._driver, ConsoleDriver) and self._driver.is_open):
+            reset_terminal(self._shell_settings)
 
     async def action_quit(self) -> None:
         self.shown.request_quit()
@@ -224,19 +232,45 @@ class ConsoleApp(ErrorBarrier, App[int]):
                 os.kill(0, signal.SIGSTOP)  # stop the whole process group, because the shell waits for its leader
 
     async def run_in_foreground(self, command: Sequence[str]) -> int:
-        """Give the terminal to a program, and return its exit code. Monitoring continues. Raises OSError."""
+        """Give the terminal to a program, and return its exit code. Monitoring continues.
+
+        Raises OSError, or ConsoleEndedError. After the latter, the caller can save its data until its next `await`.
+        """
+        if self.is_ending:
+            raise ConsoleEndedError
         # Ctrl+C reaches this process too. Unlike SIG_IGN, a handler is not inherited by the program.
         handlers = {number: signal.signal(number, lambda *_: None) for number in (signal.SIGINT, signal.SIGQUIT)}
+        self._has_program = True
         try:
             with contextlib.nullcontext() if self.is_headless else self.suspend():
                 try:
-                    return await _run_program(command)
+                    return await self._run_program(command)
                 except OSError as error:
                     failure = error  # Textual does not restore the screen after an exception
             raise failure
         finally:
+            self._has_program = False
             for number, handler in handlers.items():
                 signal.signal(number, handler)
+            if self._exit_code is not None:
+                self.exit(self._exit_code)
+
+    async def _run_program(self, command: Sequence[str]) -> int:
+        process = await asyncio.create_subprocess_exec(*command)
+        waits = [asyncio.ensure_future(process.wait()), asyncio.ensure_future(self._has_ended.wait())]
+        try:
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for wait in waits:
+                wait.cancel()
+            if process.returncode is None:
+                for _ in end_programs([process.pid]):
+                    await asyncio.sleep(POLL_SECONDS)
+                await asyncio.sleep(POLL_SECONDS)  # a program that was killed must not write after the reset
+        if self.is_ending or (not self.is_headless and is_terminal_lost()):  # the program may notice the loss first
+            self.restore_terminal()
+            raise ConsoleEndedError
+        return await process.wait()
 
     # Frames
 
@@ -341,16 +375,6 @@ class ConsoleApp(ErrorBarrier, App[int]):
         """Override Textual's handler for uncaught exceptions, for which it has no public hook."""
         if not self.handle_internal_error(error):
             super()._handle_exception(error)
-
-
-async def _run_program(command: Sequence[str]) -> int:
-    process = await asyncio.create_subprocess_exec(*command)
-    try:
-        return await process.wait()
-    finally:
-        if process.returncode is None:  # the console is exiting
-            with contextlib.suppress(ProcessLookupError):
-                process.terminate()
 
 
 async def _all_handled(pump: MessagePump) -> None:

@@ -7,13 +7,19 @@ Textual's own writer thread queues 30 writes. The next write blocks the event lo
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import threading
+import time
 from collections.abc import Mapping
 from contextlib import suppress
 from queue import SimpleQueue
+from typing import Any, Protocol, cast
 
+from textual.app import App
 from textual.drivers.linux_driver import LinuxDriver
+
+from corotui.terminal import POLL_SECONDS, SavedSettings, ignoring_job_control, is_in_background
 
 _POINTER_SHAPE = "\x1b]22;"
 """The start of the escape sequence that Textual sends to reset the mouse pointer shape for each screen.
@@ -21,6 +27,8 @@ _POINTER_SHAPE = "\x1b]22;"
 Old Linux consoles print the sequence as text.
 """
 _JOIN_TIMEOUT = 1.0  # seconds to wait for a stalled terminal on exit
+_RESET = "\x18\x1b[<u\x1b[?1;1000;1002;1003;1004;1006;1015;1016;1049;2004;2048l\x1b[?7h\x1b[?25h\x1b[0m"
+"""Cancels a partial escape sequence, and ends the modes that Textual or another full-screen program may have set."""
 
 
 def is_gnu_screen(environ: Mapping[str, str]) -> bool:
@@ -63,10 +71,40 @@ class Writer(threading.Thread):
         self.join(_JOIN_TIMEOUT)
 
 
+def reset_terminal(settings: SavedSettings) -> None:
+    """Restore the terminal for a program that could not do that itself. Any thread may call this."""
+    if sys.__stderr__ is not None and settings.restore():
+        writer = Writer(sys.__stderr__.fileno())
+        writer.write(_RESET)
+        with ignoring_job_control():  # the thread inherits this
+            writer.start()
+        writer.stop()
+
+
+class _Owner(Protocol):
+    @property
+    def is_ending(self) -> bool:
+        """True if the screen must not open again."""
+
+
 class ConsoleDriver(LinuxDriver):
-    """Textual's Linux driver with a non-blocking writer. Textual's own writer still starts, but stays unused."""
+    """Textual's Linux driver with a non-blocking writer. Textual's own writer still starts, but stays unused.
+
+    Textual opens the screen after each suspension and each SIGCONT, even if it is open or the app has exited. Nothing
+    would stop that second input thread, which keeps the process alive and spins on a lost terminal. So this driver
+    tracks whether the screen is open.
+    """
 
     _writer: Writer | None = None
+
+    def __init__(
+        self, app: App[Any], *, debug: bool = False, mouse: bool = True, size: tuple[int, int] | None = None
+    ) -> None:  # Any: as in Textual
+        self._owner = cast("_Owner", app)
+        self.is_open = False
+        """True while the screen is shown and keys are read."""
+        self._screen_settings: SavedSettings | None = None
+        super().__init__(app, debug=debug, mouse=mouse, size=size)
 
     @property
     def backlog(self) -> int:
@@ -74,10 +112,37 @@ class ConsoleDriver(LinuxDriver):
         return self._writer.queued - self._writer.written if self._writer is not None else 0
 
     def start_application_mode(self) -> None:
+        self._wait_for_foreground()
+        if self._owner.is_ending:
+            return
+        if self.is_open:  # after SIGSTOP, the shell has applied its own settings
+            if self._screen_settings is not None and self._screen_settings.restore():
+                self.send_message(self.SignalResume())
+            return
+        self.is_open = True
         if self._writer is None and sys.__stderr__ is not None:  # the same stream that Textual's driver uses
             self._writer = Writer(sys.__stderr__.fileno())
             self._writer.start()
         super().start_application_mode()  # type: ignore[no-untyped-call]  # Textual has no annotations here
+        self._screen_settings = SavedSettings()
+
+    def _wait_for_foreground(self) -> None:
+        """Stay suspended after `bg`, but not after `kill %1`, which sends SIGTERM and then SIGCONT."""
+        while is_in_background() and not self._owner.is_ending:
+            time.sleep(POLL_SECONDS)  # another thread may be about to receive the SIGTERM
+            if is_in_background() and not self._owner.is_ending:
+                os.kill(os.getpid(), signal.SIGSTOP)
+
+    def stop_application_mode(self) -> None:
+        if self.is_open:
+            self._screen_settings = None
+            with ignoring_job_control():
+                super().stop_application_mode()
+            self.is_open = False
+
+    def disable_input(self) -> None:
+        if self.is_open:  # otherwise the pending input belongs to another program
+            super().disable_input()
 
     def write(self, data: str) -> None:
         if self._writer is not None and not data.startswith(_POINTER_SHAPE):
@@ -90,7 +155,7 @@ class ConsoleDriver(LinuxDriver):
         super().close()
 
     def run_input_thread(self) -> None:
-        with suppress(OSError):  # the terminal is gone, which the app detects within a second
+        with suppress(OSError):  # the terminal is gone, which the app detects too
             while True:
                 try:
                     super().run_input_thread()
