@@ -5,16 +5,23 @@ from __future__ import annotations
 import os
 import signal
 import termios
+import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NoReturn
 
 STDIN = 0  # file descriptor of stdin; prompts are shown only if it is a terminal
 ENDING_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
 POLL_SECONDS = 0.05
 
+_STDOUT = 1
 _HANGUP_SECONDS = 2.0  # time for a program to save its work before it is killed
+_WRITE_SECONDS = 1.0  # time to wait for a stalled terminal
+_MODES = (1, 1000, 1002, 1003, 1004, 1006, 1015, 1016, 1049, 2004, 2048)  # keys, mouse, focus, screen, paste, resize
+_RESET = "\x18\x1b[<u" + "".join(f"\x1b[?{mode}l" for mode in _MODES) + "\x1b[?7h\x1b[?25h\x1b[0m"
+"""Cancels a partial escape sequence, and ends the modes that a full-screen program may have set."""
 
 
 def is_terminal_lost() -> bool:
@@ -60,6 +67,18 @@ class SavedSettings:
             return False
         return True
 
+    def reset_screen(self, descriptor: int) -> None:
+        """Like `restore`, after a full-screen program that could not clean up. Any thread may call this."""
+
+        def write() -> None:
+            with suppress(OSError), ignoring_job_control():
+                os.write(descriptor, _RESET.encode())
+
+        if self.restore():
+            writer = threading.Thread(target=write, daemon=True)
+            writer.start()
+            writer.join(_WRITE_SECONDS)
+
 
 def _has_other_job() -> bool:
     """A shell that was killed leaves the terminal to a process group that no longer exists."""
@@ -88,7 +107,7 @@ def _status(pid: int) -> list[str]:
         return []
 
 
-def children_of(parent: int) -> list[int]:
+def _children_of(parent: int) -> list[int]:
     """Return the child processes. The list is empty without /proc, as on macOS."""
     pids = [int(entry.name) for entry in Path("/proc").glob("[0-9]*")]
     return [pid for pid in pids if _status(pid)[1:2] == [str(parent)]]
@@ -101,7 +120,7 @@ def _with_helpers(pid: int) -> list[int]:
     """
     group = _status(pid)[2:3]
     found = [pid]
-    for child in children_of(pid):
+    for child in _children_of(pid):
         if _status(child)[2:3] == group:
             found += _with_helpers(child)
     return found
@@ -128,14 +147,23 @@ def end_programs(pids: Collection[int]) -> Iterator[None]:
         _send(member, signal.SIGKILL)
 
 
-def end_children() -> None:
+def _end_children() -> None:
     """End all child processes, and wait for them."""
-    for _ in end_programs(children_of(os.getpid())):
+    for _ in end_programs(_children_of(os.getpid())):
         time.sleep(POLL_SECONDS)
 
 
+def exit_now(code: int, restore_terminal: Callable[[], None]) -> NoReturn:
+    """Exit without waiting for other threads. Files are replaced atomically, and the databases use transactions."""
+    try:
+        _end_children()
+        restore_terminal()
+    finally:
+        os._exit(code)
+
+
 @contextmanager
-def restoring_terminal(clean_up: Callable[[], object] = lambda: None) -> Iterator[None]:
+def restoring_terminal(clean_up: Callable[[], object] = lambda: None, *, is_pager: bool = False) -> Iterator[None]:
     """If SIGTERM or SIGHUP terminates the process within this context, end its children and restore the terminal first.
 
     A signal that is ignored or has a handler does not terminate the process, and is left alone.
@@ -143,8 +171,11 @@ def restoring_terminal(clean_up: Callable[[], object] = lambda: None) -> Iterato
     settings = SavedSettings()
 
     def terminate(number: int, _: object) -> None:
-        end_children()
-        settings.restore()
+        _end_children()
+        if is_pager:
+            settings.reset_screen(_STDOUT)
+        else:
+            settings.restore()
         clean_up()
         signal.signal(number, signal.SIG_DFL)
         signal.raise_signal(number)

@@ -113,7 +113,8 @@ def test_sigterm_ends_the_pager_and_restores_the_terminal(tmp_path: Path) -> Non
     with terminal("man", "index", controlling=False, MANPAGER=pager) as session:
         session.wait_for("paging")
         session.process.terminate()
-        assert session.process.wait(60) == -signal.SIGTERM
+        assert session.end() == -signal.SIGTERM
+        assert b"\x1b[?1049l" in session.output
         assert not is_running(int((tmp_path / "pid").read_text()))
         assert termios.tcgetattr(session.master)[3] & termios.ECHO
 

@@ -100,7 +100,7 @@ def wait_until(ui: Terminal, condition: Callable[[], bool]) -> None:
 
 
 def assert_restored(ui: Terminal) -> None:
-    assert ui.output.rfind(b"\x1b[?1049h") < max(ui.output.rfind(b"1049l"), ui.output.rfind(b";1049;"))
+    assert ui.output.rfind(b"\x1b[?1049h") < ui.output.rfind(b"\x1b[?1049l")
     modes = termios.tcgetattr(ui.master)[3]
     assert modes & termios.ECHO
     assert modes & termios.ICANON

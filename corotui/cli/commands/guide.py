@@ -45,7 +45,7 @@ def _show_sections(sections: Sequence[ManualSection], out: Output) -> None:
     if not can_encode(text, sys.stdout.encoding):
         text = to_ascii(text)
     if sys.stdout.isatty() and text.count("\n") >= shutil.get_terminal_size().lines:
-        with restoring_terminal():
+        with restoring_terminal(is_pager=True):
             pydoc.pager(text)
     else:
         out.file(text.encode(sys.stdout.encoding))

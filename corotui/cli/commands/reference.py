@@ -37,7 +37,7 @@ def man(args: argparse.Namespace, out: Output) -> int:
     with tempfile.NamedTemporaryFile("w", suffix=".1", encoding="utf-8") as file:
         file.write(page)
         file.flush()
-        with restoring_terminal(file.close):
+        with restoring_terminal(file.close, is_pager=True):
             return subprocess.run(["man", file.name], check=False).returncode
 
 

@@ -30,12 +30,13 @@ from textual.widget import Widget
 
 from corotui.cluster.text import outgoing_line
 from corotui.console.style import PALETTES, StyleContext
-from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen, reset_terminal
-from corotui.console.terminal.ending import Ending
+from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
+from corotui.console.terminal.ending import EndWatch
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
 from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
 from corotui.terminal import POLL_SECONDS, SavedSettings, end_programs, is_terminal_lost
 
+_STDERR = 2  # the descriptor that Textual draws on
 _KEY_LIMIT = 2.0  # maximum seconds that a key waits for the previous key
 _MAX_BACKLOG = 200_000  # unwritten bytes above which frames are skipped
 _MAX_INTERNAL_ERRORS = 20  # distinct internal errors after which the console exits
@@ -122,7 +123,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
         self._frame_diff = FrameDiff(color_erase=erases_in_color(os.environ))
         self._waiting_keys: deque[events.Key] = deque()
         self._key_task: asyncio.Task[None] | None = None
-        self.ending = Ending()
+        self.ending = EndWatch()
         """Knows whether a signal or a lost terminal is ending the process."""
         self._exit_code: int | None = None
         self._has_ended = asyncio.Event()
@@ -211,7 +212,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
     def restore_terminal(self) -> None:
         """Restore the terminal without the event loop, unless the screen has already closed."""
         if self._has_program or (isinstance(self._driver, ConsoleDriver) and self._driver.is_open):
-            reset_terminal(self._shell_settings)
+            self._shell_settings.reset_screen(_STDERR)
 
     async def action_quit(self) -> None:
         self.shown.request_quit()

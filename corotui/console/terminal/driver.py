@@ -27,8 +27,6 @@ _POINTER_SHAPE = "\x1b]22;"
 Old Linux consoles print the sequence as text.
 """
 _JOIN_TIMEOUT = 1.0  # seconds to wait for a stalled terminal on exit
-_RESET = "\x18\x1b[<u\x1b[?1;1000;1002;1003;1004;1006;1015;1016;1049;2004;2048l\x1b[?7h\x1b[?25h\x1b[0m"
-"""Cancels a partial escape sequence, and ends the modes that Textual or another full-screen program may have set."""
 
 
 def is_gnu_screen(environ: Mapping[str, str]) -> bool:
@@ -69,16 +67,6 @@ class Writer(threading.Thread):
         """Stop the thread after everything is written, waiting at most one second."""
         self._pending.put(None)
         self.join(_JOIN_TIMEOUT)
-
-
-def reset_terminal(settings: SavedSettings) -> None:
-    """Restore the terminal for a program that could not do that itself. Any thread may call this."""
-    if sys.__stderr__ is not None and settings.restore():
-        writer = Writer(sys.__stderr__.fileno())
-        writer.write(_RESET)
-        with ignoring_job_control():  # the thread inherits this
-            writer.start()
-        writer.stop()
 
 
 class _Owner(Protocol):

@@ -8,20 +8,19 @@ shutdown takes too long. It never does that while a change is running.
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 
-from corotui.terminal import ENDING_SIGNALS, end_children, is_terminal_lost
+from corotui.terminal import ENDING_SIGNALS, exit_now, is_terminal_lost
 
 _CHECK_INTERVAL = 0.25  # seconds
 _SHUTDOWN_SECONDS = 4.0  # longer than an editor gets to exit, so that its text is kept
 
 
-class Ending:
+class EndWatch:
     """Reports each signal to the event loop. A lost terminal is reported once, as SIGHUP."""
 
     def __init__(self) -> None:
@@ -62,7 +61,7 @@ class Ending:
                         loop.call_soon_threadsafe(on_signal, signal.SIGHUP)
             if self.cause is not None:
                 _wait_for_shutdown(is_changing)
-                _exit_now(128 + self.cause, restore_terminal)
+                exit_now(128 + self.cause, restore_terminal)
 
         threading.Thread(target=watch, name="terminal-watch", daemon=True).start()
 
@@ -76,12 +75,3 @@ def _wait_for_shutdown(is_changing: Callable[[], bool]) -> None:
             deadline = time.monotonic() + _SHUTDOWN_SECONDS
         elif time.monotonic() > deadline:
             return
-
-
-def _exit_now(code: int, restore_terminal: Callable[[], None]) -> None:
-    """Exit without waiting for other threads. Files are replaced atomically, and the databases use transactions."""
-    try:
-        end_children()
-        restore_terminal()
-    finally:
-        os._exit(code)
