@@ -8,7 +8,7 @@ from ipaddress import AddressValueError, IPv4Address
 
 from corotui.classes import dataclass
 from corotui.cluster.model import Node
-from corotui.conf.document import conf_nodes, numbered_nodes, parse
+from corotui.conf.document import conf_nodes, member_addresses, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
 from corotui.conf.proxmox import looks_like_proxmox
 from corotui.conf.version import Version
@@ -65,6 +65,33 @@ class ExpectedRing:
     """Nodes that need not be reachable over SSH while they are members."""
     broken_links: tuple[int, ...] = ()
     """The links that a rollout does not wait for. The cluster is still not healthy without them."""
+    joining: tuple[str, ...] = ()
+    """The nodes that a change is adding. They may be members already, but need not be."""
+
+
+def with_joining_nodes(
+    expected: ExpectedRing, old_conf: bytes | None, nodes: Sequence[Node], conf: bytes | None
+) -> ExpectedRing:
+    """Return what to expect while a change from `old_conf` brings the cluster to these nodes and `conf`."""
+    added = [node.name for node in nodes if node.name not in (*expected.nodes, *expected.absent)]
+    if not added:
+        return expected
+    names = names_from_conf(conf, nodes)
+    # corosync 1.x lists only addresses, which need not be the SSH hosts. A change appends them in the nodes' order.
+    known = _first_ring(old_conf)
+    addresses = [address for address in _first_ring(conf) if address not in known]
+    if len(addresses) == len(added):
+        for address, name in zip(addresses, added, strict=True):
+            if (node_id := nodeid_from_ipv4(address)) is not None:
+                names[node_id] = name
+    # The members expect the new votes from their reload on, which is before those votes arrive.
+    return replace(
+        expected, names={**names, **expected.names}, joining=tuple(added), total_votes=None, expected_votes=None
+    )
+
+
+def _first_ring(conf: bytes | None) -> tuple[str, ...]:
+    return next(iter(member_addresses(parse(conf or b""))), ())
 
 
 def expected_ring(

@@ -53,7 +53,8 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     """Merge the views of all nodes, and compare the result with the expected state."""
     expected = expected_ring.nodes
     views = with_peers_quorum(views)
-    if absent := expected_ring.absent:
+    joining = expected_ring.joining
+    if absent := (*expected_ring.absent, *joining):
         views = [replace(view, links=tuple(link for link in view.links if link.peer not in absent)) for view in views]
     unconfigured = {view.name for view in views if _is_unconfigured(view)}
     if len(unconfigured) < len(views):
@@ -81,7 +82,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         *forced_quorum_findings(quorate_views, missing),
         *_absent_peers(without_ssh, main),
         *node_findings(ordered, expected, unchecked),
-        *membership_findings(ordered, parts, main, expected, unheard),
+        *membership_findings(ordered, parts, main, expected, unheard, joining),
         *wrong_votes,
         *silent_device,
         *link_findings(ordered, members),
@@ -90,7 +91,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     return Ring(
         healthy=main is not None
         and len(parts) == 1
-        and set(expected) == set(members)
+        and set(expected) == set(members).difference(joining)
         and not wrong_votes
         and not (silent_device and expected_ring.needs_device)
         and set(expected) <= {*main.reporters, *unchecked}
@@ -387,6 +388,7 @@ def membership_findings(
     main: Partition | None,
     expected: Sequence[str],
     unheard: Sequence[str] = (),
+    joining: Sequence[str] = (),
 ) -> list[Finding]:
     """Return findings about membership and quorum.
 
@@ -421,7 +423,7 @@ def membership_findings(
             evidence=(_partition_evidence(reference),),
             basis=REPORTED,
         )
-        for name in sorted(set(reference.members) - set(expected))
+        for name in sorted(set(reference.members).difference(expected, joining))
     ]
     others = [part for part in parts if part is not reference and set(part.members) & set(reference.members)]
     if others:

@@ -42,6 +42,7 @@ async def watch(
     changes: ChangeTracker | None = None,
     stability: StabilityWatch | None = None,
     bugs: BugLog | None = None,
+    expected_now: Callable[[], ExpectedRing] | None = None,
 ) -> AsyncGenerator[Ring | RingEvent, None]:
     """Yield a Ring whenever nodes report, followed by the events since the previous Ring. Never ends.
 
@@ -50,7 +51,8 @@ async def watch(
     changes, a Ring is yielded every `interval` seconds, but see `CALM_INTERVAL`.
 
     Close the generator (`aclosing`) to end its tasks. Pass the tracker of a previous watch as `changes`, so that no
-    event is lost between the two watches. With `stability`, the nodes' logs are read too.
+    event is lost between the two watches. With `stability`, the nodes' logs are read too. `expected_now` replaces
+    `expected` for each state, and must have the same `nodes`.
     """
     if not expected.nodes:
         raise ValueError("cannot watch a cluster that has no nodes")
@@ -71,7 +73,7 @@ async def watch(
             for poller in pollers:
                 if poller.done():
                     poller.result()
-            ring = state.merged(expected)
+            ring = state.merged(expected if expected_now is None else expected_now())
             yield ring
             settled = replace(ring, pacemaker=state.services.settled)
             for event in changes.update(settled, time.time(), latest=ring.pacemaker):

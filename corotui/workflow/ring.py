@@ -44,6 +44,7 @@ from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.inspection import fetch_errors, inspect_pacemaker
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.workflow.additions import AdditionWatch
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
 from corotui.workflow.missed_changes import with_outside_changes
@@ -137,7 +138,13 @@ class WatchedRing(Operations):
         expected = self.expected_ring
         connections = await self.shells.connections()
         changes = watch_ring(
-            connections, expected, interval=interval, changes=tracker, stability=stability, bugs=self._bugs
+            connections,
+            expected,
+            interval=interval,
+            changes=tracker,
+            stability=stability,
+            bugs=self._bugs,
+            expected_now=AdditionWatch(self.directory, expected, self.state.conf).expected,
         )
         changes = self._with_checks(changes, connections.shell, stability)
         if self.diagnoses_unasked:

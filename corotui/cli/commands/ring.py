@@ -15,6 +15,7 @@ from functools import partial
 from itertools import groupby
 from operator import attrgetter
 
+from corotui.changes.config.operation_event import operation_event
 from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output, print_note
@@ -238,10 +239,7 @@ def _print_changes(
     since, now = period
     with Journal(directory) as journal:
         runs = [run for run in journal.runs(_MAX_RUNS) if run.began >= since]
-    operations = [
-        RingEvent(run.began, EventKind.OPERATION, fields=EventFields(title=run.title, operator=run.operator or None))
-        for run in runs
-    ]
+        operations = [operation_event(run, journal.entries(run.id)) for run in runs]
     disturbances = tuple(item for item in past.disturbances if item.at >= since)
     stability = {
         "disturbances": to_json_form(disturbances),

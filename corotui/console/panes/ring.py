@@ -10,6 +10,7 @@ from math import inf
 
 from textual.app import ComposeResult
 
+from corotui.changes.config.operation_event import operation_event
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.looking import focus_of_row, looking_keys
@@ -164,7 +165,7 @@ class RingPane(ClusterPane):
         lines = self.console.logged
         if isinstance(selected, Run):
             own = [event for event in state.ring_events if selected.began <= event.at <= selected.until]
-            return context.text(selected.title, style="strong") + render_events(own, context)
+            return context.text(selected.event.text, style="strong") + render_events(own, context)
         if isinstance(selected, RingEvent):
             near = [line for line in lines if abs(line.at - selected.at) < _NEAR]
             description = context.text(selected.text, style="strong") + context.text(selected.detail)
@@ -327,9 +328,9 @@ def _runs(directory: Directory, now: float) -> Sequence[Run]:
     if not directory.state_dir.exists():
         return ()
     with Journal(directory) as journal:
-        records = journal.runs(_MAX_RUNS)
+        records = [record for record in journal.runs(_MAX_RUNS) if now - record.began < _RUNS_SINCE]
+        events = [operation_event(record, journal.entries(record.id)) for record in records]
     return [
-        Run(record.title, record.operator, record.began, record.ended + _SETTLE_TIME if record.ended else inf)
-        for record in records
-        if now - record.began < _RUNS_SINCE
+        Run(event, record.began, record.ended + _SETTLE_TIME if record.ended else inf)
+        for record, event in zip(records, events, strict=True)
     ]

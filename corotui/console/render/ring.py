@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import partial
 
 from corotui.classes import dataclass
@@ -322,10 +322,8 @@ def _render_need(ring: Ring) -> list[Row]:
 class Run:
     """An operation from the journal."""
 
-    title: str
-    """A description of the operation, such as "Restart corosync on 3 nodes"."""
-    operator: str
-    """The operator who started the operation, as user@host, or "" if unknown."""
+    event: RingEvent = field(compare=False)
+    """The operation with its result, which changes while the operation is selected or opened."""
     began: float
     """The Unix time at which the operation started."""
     until: float
@@ -345,9 +343,9 @@ def render_history(
         own = [event for event in events if run.began <= event.at <= run.until]
         events = [event for event in events if event.at < run.began]
         rows += render_events(after, context) if after else []
-        parts = (f"by {run.operator}" if run.operator else "", format_count(len(own), "event") if own else "")
-        detail = ", ".join(filter(None, parts))
-        heading = RingEvent(run.began, EventKind.OPERATION, stored_wording=Wording(run.title, detail))
+        parts = (run.event.detail, format_count(len(own), "event") if own else "")
+        wording = Wording(run.event.text, ", ".join(filter(None, parts)))
+        heading = RingEvent(run.began, EventKind.OPERATION, run.event.severity, stored_wording=wording)
         rows += item(run, render_events([heading], context))
         rows += render_events(own, context) if own and run in opened else []
     return rows + (render_events(events, context) if events or not rows else [])

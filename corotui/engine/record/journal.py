@@ -368,6 +368,8 @@ TAKEOVER = "takeover"
 """The entry that shows that a directory has taken the change over from another one."""
 UNDO = "undo"
 """The step that rolls back files and daemons after a failure, or for `recover --undo`."""
+OLD_RING = "old ring"
+"""The step that waits for the earlier members after a rollback. The step RING keeps the result of the change."""
 
 
 SEE_DIFFERENCES = (

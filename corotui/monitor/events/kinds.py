@@ -111,6 +111,17 @@ class EventCause(StrEnum):
     NO_SHUTDOWN = "no-shutdown"
 
 
+class ChangeResult(StrEnum):
+    """How a change by corotui has ended."""
+
+    DONE = "done"
+    FAILED = "failed"
+    FAILED_ROLLED_BACK = "failed-and-rolled-back"
+    ROLLED_BACK = "rolled-back"
+    CLOSED = "closed"  # without a recovery
+    UNFINISHED = "unfinished"
+
+
 class LinkScope(StrEnum):
     """Which connections of a link are affected."""
 
@@ -195,6 +206,10 @@ class EventFields:
     """The first piece of evidence for a diagnosed problem."""
     since: float | None = None
     """When the diagnosis began, in Unix seconds."""
+    result: ChangeResult | None = None
+    """How an operation has ended."""
+    restarts: tuple[float, ...] = ()
+    """When an operation, and then its rollback, began to restart corosync on `nodes`, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,6 +83,9 @@ class MemberTracker:
         ring = self._followed(partitions(usable))
         if ring is None:
             return []
+        if self.ring is not None and _is_renamed(self.ring, ring):
+            self.joined_at = {name: self.joined_at.get(name, 0.0) for name in ring.members}
+            self.ring = ring
         old = self.ring
         unheard = () if ring.quorate else unreachable_majority(views, _current_views(views))
         events: list[RingEvent] = []
@@ -294,6 +297,13 @@ class MemberTracker:
             for view in usable
             if view.name in names and view.name in self._token_losses
         )
+
+
+def _is_renamed(old: Partition, ring: Partition) -> bool:
+    """True if only the names of members differ. corosync gives each membership another ring ID."""
+    if not ring.ring_id or ring.ring_id != old.ring_id or len(ring.members) != len(old.members):
+        return False
+    return 0 < len(set(ring.members) - set(old.members)) < len(ring.members)
 
 
 def _is_older(ring_id: str, other: str) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import (
+    format_clock,
     format_count,
     format_datetime,
     format_duration,
@@ -13,7 +14,15 @@ from corotui.cluster.phrasing import (
     format_list,
     format_size,
 )
-from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource, LinkScope, Wording
+from corotui.monitor.events.kinds import (
+    ChangeResult,
+    EventCause,
+    EventFields,
+    EventKind,
+    EventSource,
+    LinkScope,
+    Wording,
+)
 
 _MAX_CHANGES = 5  # changed settings that a reload lists
 _TEXTS: Mapping[EventKind, str] = {
@@ -90,6 +99,13 @@ _CAUSES: Mapping[EventCause, str] = {
     EventCause.WATCHDOG: "watchdog",
     EventCause.CONFIRMED_MANUALLY: "manual confirmation",
 }
+_RESULTS: Mapping[ChangeResult | None, str] = {
+    ChangeResult.FAILED: "failed",
+    ChangeResult.FAILED_ROLLED_BACK: "failed and rolled back",
+    ChangeResult.ROLLED_BACK: "rolled back",
+    ChangeResult.CLOSED: "closed without a recovery",
+    ChangeResult.UNFINISHED: "not finished",
+}
 _SOURCES: Mapping[EventSource, str] = {
     EventSource.LIVE: "",
     EventSource.JOURNAL: "from the nodes' journals",
@@ -112,6 +128,8 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
         title=fields.title,
         how=_fencing_method(fields),
     )
+    if fields.result in _RESULTS:
+        text = f"{text}, {_RESULTS[fields.result]}"
     if fields.quorum is not None and fields.quorum.kind is not kind:
         text = f"{text}, {_TEXTS[fields.quorum.kind]}"
     details = (_detail(kind, fields), _membership(fields), _SOURCES[source])
@@ -166,6 +184,10 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             certainty = "certain" if fields.is_certain else "likely"
             next_step = fields.next_step and f"next step: {fields.next_step}"
             return "; ".join(filter(None, (certainty, fields.evidence, next_step)))
+        case EventKind.OPERATION if fields.restarts:
+            times = format_list([format_clock(at) for at in fields.restarts])
+            by = f", by {fields.operator}" if fields.operator else ""
+            return f"restarted corosync on {_names(fields.nodes)} at {times}{by}"
         case EventKind.NOT_MONITORED:
             return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:

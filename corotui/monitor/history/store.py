@@ -80,6 +80,9 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
         figures.append([age, *node_metrics, *link_metrics])
         views.append(view)
     state: dict[str, Any] = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
+    if ring.expected is not None and ring.expected.joining:
+        state["joining"] = ring.expected.joining
+        state["expected"] |= {"total_votes": None, "expected_votes": None}
     # The fields of what was not read have their defaults, which would look like a lost quorum or a missing link.
     if unread := [
         [gap.node, gap.topic, gap.failure.tool, gap.failure.kind] for node in ring.nodes for gap in node.gaps
@@ -93,7 +96,7 @@ def ring_of(sample: RingSample) -> Ring:
     """Return the cluster state of a sample, evaluated in the same way as a live state."""
     wanted = sample.state["expected"]
     expected = ExpectedRing(**{**wanted, "nodes": tuple(wanted["nodes"]), "absent": tuple(wanted["absent"])})
-    return merge_views(views_of(sample), expected)
+    return merge_views(views_of(sample), replace(expected, joining=tuple(sample.state.get("joining", ()))))
 
 
 def views_of(sample: RingSample) -> list[NodeView]:

@@ -13,17 +13,20 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.config.execute.rollback import UNCHANGED
+from corotui.changes.config.operation_event import operation_event
 from corotui.cli.outcome import exit_code
 from corotui.cluster.events import Event, ProgressState, StepChanged, to_json
+from corotui.cluster.finding import Severity
 from corotui.directory.directory import Directory
 from corotui.engine.approve.refusal import Override
 from corotui.engine.nodes.service import reload
 from corotui.engine.record.generations import GenerationStore
-from corotui.engine.record.journal import Journal, RunState
+from corotui.engine.record.journal import OLD_RING, RING, Journal, RunState
 from corotui.engine.requests import PlanOptions
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CommandError, CorotuiError, LockedError, NodeUnreachableError, RefusedError
 from corotui.monitor import query as ring_query
+from corotui.monitor.events.kinds import ChangeResult
 from corotui.monitor.model import Ring
 from corotui.ssh.fanout import StopRequest
 from tests.support.rollout.fixtures import Machines, at
@@ -240,6 +243,21 @@ def split(machines: Machines) -> Callable[..., Awaitable[Ring]]:
         return replace(ring_of(machines), healthy=False, quorate=False, members=(), nodes=alone)
 
     return query
+
+
+async def test_failed_change_is_recorded_as_failed_with_both_restarts(formed: Machines) -> None:
+    formed["node3"].write("refuses", "sched_rr")
+    events = []
+    assert (await formed.apply(await formed.plan(ROLLED), events.append)).status is RolloutStatus.UNDONE
+    steps = {event.step for event in events if isinstance(event, StepChanged)}
+    assert OLD_RING in steps
+    assert RING not in steps  # the rollback's success must not tick the step of the change
+    run = formed.last_run()
+    with Journal(formed.directory) as journal:
+        event = operation_event(run, journal.entries(run.id))
+    assert (event.fields.result, event.severity) == (ChangeResult.FAILED_ROLLED_BACK, Severity.WARNING)
+    assert {"node1", "node2"} <= set(event.fields.nodes)
+    assert len(event.fields.restarts) == 2
 
 
 async def test_reload_runs_on_one_node_without_restarts(formed: Machines) -> None:

@@ -43,7 +43,7 @@ from corotui.engine.observe.supervision import Supervisor
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.obstacle import StepObstacle
 from corotui.engine.predict.inputs import unapplied_settings
-from corotui.engine.record.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
+from corotui.engine.record.journal import LEAVE, OLD_RING, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.monitor import query as ring_query
 from corotui.monitor.expected import ExpectedRing
@@ -310,6 +310,7 @@ async def wait_for_ring(
     is_part: bool = False,
     is_forming: bool = False,
     supervisor: Supervisor | None = None,
+    step: str = RING,
 ) -> Ring:
     """Wait until the cluster is healthy, and return its state.
 
@@ -318,31 +319,27 @@ async def wait_for_ring(
     Set `is_forming` if no node was a member before.
     """
     deadline = time.monotonic() + limit
-    reported: dict[str, str] = {}
+    reported: dict[str, tuple[str, ProgressState]] = {}
 
     def is_done(current: Ring) -> bool:
         problems = problems_by_node(current, expected.nodes)
-        for view in current.nodes:
-            problem = problems.get(view.name, "")
-            if reported.get(view.name) != problem:
-                reported[view.name] = problem
-                ring = f"ring {view.ring_id}, " if view.ring_id else ""  # 1.4 without a quorum provider reports none
-                state = ProgressState.WAITING if problem else ProgressState.DONE
-                detail = problem or f"{ring}{len(view.members)} members"
-                report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
         is_complete = is_as_planned(current, expected) or (is_part and not problems)
         dead = set() if supervisor is None else supervisor.nodes_with(DeviationKind.NODE_UNREACHABLE)
         largest = current.members or max((view.members for view in current.nodes), key=len, default=())
         is_futile = bool(dead) and dead.union(largest).issuperset(expected.nodes)
         is_end = is_complete or is_futile or stop.requested or time.monotonic() >= deadline
-        if is_complete:
-            state = ProgressState.DONE
-        elif is_end:
-            state = ProgressState.FAILED
-        else:
-            state = ProgressState.WAITING
+        unmet = ProgressState.FAILED if is_end else ProgressState.WAITING
+        for view in current.nodes:
+            problem = problems.get(view.name, "")
+            state = unmet if problem else ProgressState.DONE
+            if reported.get(view.name) != (problem, state):
+                reported[view.name] = problem, state
+                ring = f"ring {view.ring_id}, " if view.ring_id else ""  # 1.4 without a quorum provider reports none
+                detail = problem or f"{ring}{len(view.members)} members"
+                report(StepChanged(step=step, state=state, node=view.name, detail=detail))
+        state = ProgressState.DONE if is_complete else unmet
         detail = f"{len(current.members)} of {len(expected.nodes)} members"
-        report(StepChanged(step=RING, state=state, detail=detail, limit=None if is_end else limit))
+        report(StepChanged(step=step, state=state, detail=detail, limit=None if is_end else limit))
         return is_end
 
     if supervisor is not None:
@@ -360,7 +357,8 @@ def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> b
 async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool = False) -> Ring:
     """Wait until the cluster is healthy, and record the wait as a step in the journal."""
     limit = run.plan.ring_limit
-    run.report_step(RING, ProgressState.RUNNING, limit=limit)
+    step = OLD_RING if run.is_rolling_back else RING
+    run.report_step(step, ProgressState.RUNNING, limit=limit)
     is_forming = not any(node.was_in_ring for node in run.plan.nodes)
     current = await wait_for_ring(
         expected,
@@ -371,11 +369,12 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
         is_part=is_part,
         is_forming=is_forming,
         supervisor=run.supervisor,
+        step=step,
     )
     run.supervisor.expect_back(
         node.name for node in run.plan.nodes if node.name in current.members and not node.pacemaker
     )
-    run.journal.add_entries(run.run_id, RING, ProgressState.DONE if current.healthy else ProgressState.FAILED, ("",))
+    run.journal.add_entries(run.run_id, step, ProgressState.DONE if current.healthy else ProgressState.FAILED, ("",))
     return current
 
 

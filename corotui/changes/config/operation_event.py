@@ -1,0 +1,58 @@
+"""Describes a change in the journal as an event of the history, with its result and its restarts. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from corotui.changes.config.plan_json import plan_from_json
+from corotui.cluster.events import ProgressState
+from corotui.cluster.finding import Severity
+from corotui.engine.nodes.node_plan import ServiceAction
+from corotui.engine.record.journal import START, UNDO, JournalEntry, RunRecord, RunState
+from corotui.errors import RefusedError
+from corotui.monitor.events.kinds import ChangeResult, EventFields, EventKind
+from corotui.monitor.model import RingEvent
+
+_RESULTS = {
+    RunState.DONE: ChangeResult.DONE,
+    RunState.UNDONE: ChangeResult.ROLLED_BACK,
+    RunState.FAILED: ChangeResult.FAILED,
+    RunState.FORGOTTEN: ChangeResult.CLOSED,
+    RunState.RUNNING: ChangeResult.UNFINISHED,
+    RunState.OPEN: ChangeResult.UNFINISHED,
+}
+
+
+def operation_event(run: RunRecord, entries: Sequence[JournalEntry]) -> RingEvent:
+    """Return the event for a run with these journal entries."""
+    result = _RESULTS[run.state]
+    # An operator can also stop a change, or undo it after an interruption.
+    if result is ChangeResult.ROLLED_BACK and any(entry.state is ProgressState.FAILED for entry in entries):
+        result = ChangeResult.FAILED_ROLLED_BACK
+    members = _members_to_restart(run)
+    restarted: dict[str, None] = {}
+    restarts = []
+    for step in (START, UNDO):
+        own = [entry for entry in entries if entry.step == step and entry.node in members]
+        done = [entry.node for entry in own if entry.state is ProgressState.DONE]
+        if done:
+            restarted |= dict.fromkeys(done)
+            restarts.append(own[0].at)
+    fields = EventFields(
+        title=run.title,
+        operator=run.operator or None,
+        result=result,
+        nodes=tuple(restarted),
+        restarts=tuple(restarts),
+    )
+    has_failed = result in (ChangeResult.FAILED, ChangeResult.FAILED_ROLLED_BACK)
+    return RingEvent(run.began, EventKind.OPERATION, Severity.WARNING if has_failed else Severity.INFO, fields=fields)
+
+
+def _members_to_restart(run: RunRecord) -> set[str]:
+    if "generation" in run.plan:  # other kinds of change store other plans
+        with suppress(RefusedError):
+            nodes = plan_from_json(run.plan, b"").nodes
+            return {node.name for node in nodes if node.was_in_ring and node.service_action is ServiceAction.RESTART}
+    return set()
