@@ -67,7 +67,7 @@ def ring_restored(before: Mapping[str, int], now: dict[str, RingView]) -> bool:
     Nodes that could reach all running nodes before the fault must again share one ring ID and have all links connected.
     """
     running = sum(1 for members in before.values() if members)
-    in_full_ring = {name for name, members in before.items() if members == running}
+    in_full_ring = {name for name, members in before.items() if members and members == running}
     rings = {now[name].ring for name in in_full_ring}
     return len(rings) <= 1 and all(
         now[name].members >= members
