@@ -55,12 +55,15 @@ def _lacks_fence_devices(state: WorkflowState) -> bool:
 
 def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str] = ()) -> PlanDialog[Plan]:
     """Return the dialog for the plan that the Rollout step shows."""
+    from corotui.workflow.setup_errors import setup_notes  # the console opens sooner without the checks
+
     workflow = console.workflow
 
     async def execute(approved: Approved[Plan]) -> None:
         had_pacemaker = any(facts.pacemaker_running for facts in workflow.state.facts.values())
         outcome = await workflow.rollout.execute(approved)
-        is_complete = outcome.healthy and not outcome.manual_steps  # the Rollout step lists the manual steps
+        # The Rollout step shows a failure, even if the rollback has worked, and lists the manual steps.
+        is_complete = outcome.healthy and not outcome.has_failed and not outcome.manual_steps
         if workflow.state.step is Step.ROLLOUT and is_complete:  # the operator may have left the step meanwhile
             is_fencing_next = not had_pacemaker and _lacks_fence_devices(workflow.state)
             workflow.go_to(Step.FENCING if is_fencing_next else Step.RING)
@@ -70,7 +73,7 @@ def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str
         await workflow.rollout.plan()
 
     on_move = partial(console.background.start, move_resources) if can_move(plan) else None
-    return PlanDialog(title, plan, execute, lines, plan.warnings, on_move=on_move)
+    return PlanDialog(title, plan, execute, lines, (*setup_notes(workflow.state), *plan.warnings), on_move=on_move)
 
 
 async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:

@@ -21,6 +21,7 @@ IDLE_SECONDS = 5.0
 """The number of seconds for which an unused root shell stays open for the next command."""
 _SESSIONS_END = 5.0  # seconds
 _WINDOW = 1 << 20  # bytes per command that a node may send before corotui reads them
+_NOEXEC_ADVICE = "If sudo on the node has the setting NOEXEC (see `sudo -l`), remove it: the shell cannot run programs."
 
 
 class RemoteShell(CommandShell):
@@ -96,7 +97,7 @@ class RemoteShell(CommandShell):
                 node=self.node,
                 stage="run",
                 changed="The command was sent and may still run on the node.",
-                next_step=UNRESPONSIVE_ADVICE,
+                next_step=f"{UNRESPONSIVE_ADVICE} {_NOEXEC_ADVICE}",
             )
         return super()._start_error(command)
 

@@ -48,12 +48,17 @@ def is_draft_outdated(state: WorkflowState) -> bool:
 
 def lists_other_machines(state: WorkflowState) -> bool:
     """True if corosync.conf lacks a node of cluster.toml, or lists a machine that is not there."""
-    document = parse(state.conf or b"")
+    owners = listed_machines(state, parse(state.conf or b""))
+    return bool(owners) and owners != set(state.node_names)
+
+
+def listed_machines(state: WorkflowState, document: Document) -> set[str | None]:
+    """Return the nodes that a corosync.conf lists. None stands for the machines that are not in cluster.toml."""
     entries = conf_nodes(document)
     owners = {owner_of(state, entry.name, entry.addresses.values()) for entry in entries}
     if not entries:  # corosync 1 lists member addresses for udpu, and nothing for multicast
         owners = {owner_of(state, "", [address]) for ring in member_addresses(document)[:1] for address in ring}
-    return bool(owners) and owners != set(state.node_names)
+    return owners
 
 
 def owner_of(state: WorkflowState, name: str, addresses: Iterable[str]) -> str | None:

@@ -8,6 +8,8 @@ from dataclasses import replace
 from corotui.changes.config.model import Plan
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import (
+    MACHINE_TWICE,
+    NAME_OF_OTHER_NODE,
     NAMES_ALIKE,
     NOT_ROOT,
     RUNNING_CLUSTER,
@@ -36,6 +38,7 @@ from corotui.setup.prerequisites.table import PREREQUISITE_CODES
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
+from corotui.workflow.first_starts import new_nodes, unconfigured_nodes
 from corotui.workflow.link_firewalls import network_test_findings
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf, old_release_findings
 from corotui.workflow.probe_paths import current_probe, paths_to_probe
@@ -49,12 +52,22 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
     conf = state.conf
     install = state.cluster.install
     if not facts and conf is None:
-        return {"links": (), "chosen_links": (), "conf_links": {}, "findings_by_step": {}, "probe": None}
+        return {
+            "links": (),
+            "chosen_links": (),
+            "conf_links": {},
+            "findings_by_step": {},
+            "probe": None,
+            "new_nodes": (),
+        }
+    of_other_clusters = list(other_clusters.findings(facts, state.cluster.name, conf, known_digests))
+    unconfigured = unconfigured_nodes(state, [finding.node or "" for finding in of_other_clusters])
     links = propose_links(facts, state.chosen_links) if facts else ()
     conf_links = links_of_conf(conf, facts, links, release_for(facts, install))
     known = {link.network for link in (*links, *conf_links.values())}
     chosen = tuple(network for network in state.chosen_links if network in known)
     state = replace(state, links=links, chosen_links=chosen, conf_links=conf_links)
+    state = replace(state, new_nodes=new_nodes(state, unconfigured))
     paths = paths_to_probe(state)
     probe = current_probe(state.probe, paths)
     is_complete = all(node.facts is not None and node.facts.has_read(Topic.ADDRESSES) for node in state.nodes)
@@ -70,8 +83,9 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
         latency_ms=probe.latency_ms if probe is not None else None,
         is_complete=is_complete,
         proposed_ports=tuple(path.port for path in paths),
+        new=unconfigured,
     )
-    for finding in other_clusters.findings(facts, state.cluster.name, conf, known_digests):
+    for finding in of_other_clusters:
         step = _step_of(finding)
         findings[step] = by_severity([*findings[step], finding])
     return {
@@ -80,13 +94,15 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
         "conf_links": conf_links,
         "findings_by_step": findings,
         "probe": probe,
+        "new_nodes": state.new_nodes,
         "has_outdated_nodelist": is_draft_outdated(state) and lists_other_machines(state),
     }
 
 
 def _step_of(finding: Finding) -> Step:
     """Return the step that handles a finding about a node."""
-    if finding.code in (NOT_ROOT, RUNNING_CLUSTER):  # these need another login, or another node
+    # These need another login, name or node.
+    if finding.code in (NOT_ROOT, RUNNING_CLUSTER, MACHINE_TWICE, NAME_OF_OTHER_NODE):
         return Step.NODES
     return Step.PREREQUISITES if finding.code in PREREQUISITE_CODES else Step.SOFTWARE
 
@@ -100,12 +116,13 @@ def collect_findings(
     latency_ms: float | None = None,
     is_complete: bool = True,
     proposed_ports: tuple[int, ...] = (),
+    new: Collection[str] = (),
 ) -> dict[Step, tuple[Finding, ...]]:
     """Return all findings, grouped by step. Within each step, the most severe findings come first.
 
     `probe_findings` come from the firewalls, the last UDP probe and the chosen links. `latency_ms` is the longest
     round-trip time in that probe. `is_complete` is True if `facts` covers every node of the cluster. `proposed_ports`
-    are checked if there is no corosync.conf yet.
+    are checked if there is no corosync.conf yet. The nodes in `new` have not run this cluster yet.
     """
     document = parse(conf or b"")
     release = release_for(facts, install)
@@ -116,13 +133,15 @@ def collect_findings(
     names_and_links = tuple(network.unread_address_findings(facts))
     if addressed:
         names_and_links += network.findings(addressed, used, is_complete=is_complete, ip_version=ip_version)
-    if release.grammar >= 3:
-        listed = list(facts) if conf is None else [node.name for node in conf_nodes(document) if node.name]
-        names_and_links += tuple(own_entry_findings(addressed, listed))
     shared = shared_interface_findings(facts, link_addresses(document, facts))
     ports = ring_ports(summarize(conf, release)) if conf is not None else proposed_ports
     by_step: dict[Step, tuple[Finding, ...]] = {Step.NODES: (), Step.PREREQUISITES: (), Step.SOFTWARE: ()}
-    for finding in prerequisites.findings(facts, install, ports or (BASE_PORT,)):
+    of_nodes = prerequisites.findings(facts, install, ports or (BASE_PORT,), new)
+    # A machine that is listed twice also has the name of its other entry.
+    if release.grammar >= 3 and not any(finding.code == MACHINE_TWICE for finding in of_nodes):
+        listed = list(facts) if conf is None else [node.name for node in conf_nodes(document) if node.name]
+        of_nodes = by_severity([*of_nodes, *own_entry_findings(addressed, listed, new)])
+    for finding in of_nodes:
         by_step[_step_of(finding)] += (finding,)
     return {
         **by_step,
@@ -139,7 +158,8 @@ def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, 
     refused = {refusal.what for refusal in plan.refusals}
     by_step = collect_findings(facts, install, plan.conf, is_complete=is_complete)
     by_code: dict[str, dict[str, None]] = {}
-    for finding in (*by_step[Step.CONFIGURATION], *by_step[Step.NETWORK]):
+    misnamed = [finding for finding in by_step[Step.NODES] if finding.code == NAME_OF_OTHER_NODE]
+    for finding in (*by_step[Step.CONFIGURATION], *misnamed, *by_step[Step.NETWORK]):
         text = f"{finding.place}: {finding.what}" if finding.place.startswith("corosync.conf:") else finding.what
         if finding.severity is Severity.ERROR and finding.code != "conf-address-elsewhere" and text not in refused:
             by_code.setdefault(finding.code, {})[text] = None

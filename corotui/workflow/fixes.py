@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -25,7 +25,7 @@ from corotui.changes.fix.merging import protect_merge, reconnecting_remedies
 from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import FixFailedError, FixResult, describe_results, run_remedies
 from corotui.classes import dataclass
-from corotui.cluster.finding import PACEMAKER_OBSTACLES, CopyAuthkey, CopyConf, Finding, Remedy, Risk
+from corotui.cluster.finding import SETUP_OBSTACLES, CopyAuthkey, CopyConf, Finding, Remedy, Risk
 from corotui.cluster.model import InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.edit import set_addresses
@@ -87,9 +87,9 @@ from corotui.workflow.rollout import Rollout
 from corotui.workflow.setup_errors import (
     describe_fix,
     fixable_errors,
-    network_notes,
     other_installations,
     remedy_commands,
+    setup_notes,
     setup_refusals,
 )
 from corotui.workflow.software import why_not_built
@@ -101,7 +101,20 @@ _NOT_TRIED = (PlanChangedError, LockedError, NodeUnreachableError, HostKeyError,
 _STOPPED = Outcome(RolloutStatus.INTERRUPTED, "Stopped before the rollout began.")
 _COMPLETED = Outcome(RolloutStatus.DONE, "Completed all steps.")
 _REPAIRED = "The fixes stay in effect. No daemon was started."
-_PREPARED = "Completed fixes and installations stay in effect. Nothing was rolled out."
+_STAYING = "Completed fixes and installations stay in effect."
+_PREPARED = f"{_STAYING} Nothing was rolled out."
+
+
+@contextmanager
+def _after_changes(changed: str, *, when: bool = True) -> Iterator[None]:
+    """Correct the errors that report no change, because they know nothing of the earlier parts of their plan."""
+    try:
+        yield
+    except (CorotuiError, ExceptionGroup) as failure:
+        for error in known_errors(failure) if when else ():
+            if error.changed in (NOTHING_CHANGED, UNCHANGED):
+                error.changed = changed
+        raise
 
 
 def _shows_failure(error: CorotuiError) -> bool:
@@ -137,7 +150,7 @@ class Fixes(Operations):
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
-            warnings = network_notes(state)
+            warnings = setup_notes(state)
             if chosen_version(state.cluster.install) and (reason := why_not_built(state)):
                 warnings += (reason,)
             findings = fixable_errors(state)
@@ -174,8 +187,8 @@ class Fixes(Operations):
         return with_protection(plan, await protect_merge(remedies, await self.shells.open(names), key_path))
 
     async def _plan_while_probing(self) -> Plan:
-        """Plan the rollout. The links of a new cluster are tested meanwhile, which is mostly waiting."""
-        if not self.state.is_setting_up:
+        """Plan the rollout. The links of new nodes are tested meanwhile, which is mostly waiting."""
+        if not self.state.needs_setup:
             return await self.rollout.refresh_plan()
         probe = asyncio.create_task(self.nodes.probe_if_needed())
         try:
@@ -197,7 +210,7 @@ class Fixes(Operations):
                 if finding.code in (PACKAGE_UNAVAILABLE, SIGNED_ONLY):
                     raise refusal_of(finding)
             for finding in step_status(self.state, Step.SOFTWARE).blockers:
-                if finding.code in PACEMAKER_OBSTACLES:
+                if finding.code in SETUP_OBSTACLES:
                     raise refusal_of(finding)
             return installation_plan(self.state, observed, await self.builds.describe_pending())
 
@@ -315,8 +328,13 @@ class Fixes(Operations):
             if plan.rollout is None or outcome.status is not RolloutStatus.DONE:
                 return outcome
             shown = plan.rollout if plan.proposed_conf is None else self._save_proposed_conf(plan.rollout)
-            remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
-            return await self.rollout.execute(remainder, refresh=refresh)
+            is_prepared = bool(plan.remedies or plan.installs)
+            with _after_changes(_PREPARED, when=is_prepared):
+                remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
+                outcome = await self.rollout.execute(remainder, refresh=refresh)
+            if is_prepared and outcome.status in (RolloutStatus.UNDONE, RolloutStatus.INTERRUPTED):
+                return replace(outcome, what=f"{outcome.what} {_STAYING}")
+            return outcome
 
     async def run_commands(
         self, approved: Approved[FixPlan], plan_again: Callable[[], Awaitable[FixPlan]]
@@ -349,13 +367,8 @@ class Fixes(Operations):
     async def _start_repaired_nodes(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
         """Start the daemons after the remedies have run, provided that the approval still covers the start."""
         remainder = await self.rollout.plan_remainder(approved, changed=_REPAIRED)
-        try:
+        with _after_changes(_REPAIRED):
             return await self._start_daemons(remainder, refresh=refresh)
-        except (CorotuiError, ExceptionGroup) as failure:
-            for error in known_errors(failure):
-                if error.changed in (NOTHING_CHANGED, UNCHANGED):
-                    error.changed = _REPAIRED
-            raise
 
     async def _start_daemons(self, approved: Approved[Plan], *, refresh: bool) -> Outcome:
         if approved.plan.changes_nothing:
@@ -382,8 +395,10 @@ class Fixes(Operations):
                     await self._raise_remaining_errors(approved)
                 if plan.installs and not self.store.stop_requested():
                     async with self.builds.installations.recorded():
-                        with self.builds.failure_recorded():
+                        with self.builds.failure_recorded(), _after_changes(_PREPARED, when=bool(plan.remedies)):
                             await self._install(recorder.lock)
+                    if plan.kind is FixKind.SETUP and not self.store.stop_requested():
+                        await self._raise_remaining_errors(approved)  # the service can be checked only now
         except* CorotuiError as group:
             errors = known_errors(group)
         if plan.kind is not FixKind.SETUP:
@@ -417,7 +432,7 @@ class Fixes(Operations):
 
     async def _raise_remaining_errors(self, approved: Approved[FixPlan]) -> None:
         """Raise the errors that are left after the fixes, including those of a probe that had to wait for them."""
-        if self.state.is_setting_up:
+        if self.state.needs_setup:
             await self.nodes.probe_if_needed()
         try:
             raise_refusals(FixPlan(refusals=setup_refusals(self.state)), approved.overrides)

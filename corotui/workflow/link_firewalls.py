@@ -28,8 +28,11 @@ def network_test_findings(
         return [*predicted, *probe.findings]  # this probe did not send what corosync sends
     stopped = [finding for finding in probe.findings if finding.about and finding.about[0].part is Part.PATH]
     causes = {finding.node: _as_cause(finding, predicted, probe) for finding in reversed(stopped)}
-    # The probe has refuted the other predictions, except that of a firewall which passes only replies.
-    risks = [finding for finding in predicted if finding.is_dormant and finding.node not in causes]
+    # The probe has refuted the other predictions, except that of a firewall which passes only replies, and those about
+    # the ports of running members.
+    untested = {end.node for path in paths for end in path.ends if path.port_of(end.node) != path.port}
+    standing = [finding for finding in predicted if finding.is_dormant or finding.node in untested]
+    risks = [finding for finding in standing if finding.node not in causes]
     linked = assess_findings([*reversed(causes.values()), *stopped], keeps_all=True)
     return [*linked, *risks, *(finding for finding in probe.findings if finding not in stopped)]
 

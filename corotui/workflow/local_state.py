@@ -143,4 +143,4 @@ def _without_package_checks(node: NodeStatus) -> NodeStatus:
 
 def _inputs(state: WorkflowState) -> object:
     """Return the workflow state fields from which links and findings are derived."""
-    return state.facts, state.cluster, state.conf, state.chosen_links, state.probe
+    return state.facts, state.cluster, state.conf, state.chosen_links, state.probe, state.member_edit

@@ -218,7 +218,8 @@ class Members(Operations):
         cluster = self.directory.read_cluster()
         cluster = cluster.with_replaced(old.name, *nodes) if old else replace(cluster, nodes=(*cluster.nodes, *nodes))
         removed = tuple(self._removed(old, listed_node(parse(edit.conf), old), dead=dead)) if old else ()
-        edit = replace(edit, cluster_toml=self.directory.text_of(cluster), removed=removed)
+        added = tuple(node.name for node in nodes)
+        edit = replace(edit, cluster_toml=self.directory.text_of(cluster), removed=removed, added=added)
         self._propose(edit)
         await self.nodes.refresh_facts()
         return edit

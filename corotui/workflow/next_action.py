@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.destination import is_named_by_address
-from corotui.cluster.finding import NOT_ROOT, PACEMAKER_OBSTACLES, Finding
+from corotui.cluster.finding import NOT_ROOT, SETUP_OBSTACLES, Finding
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count
 from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage
@@ -124,7 +124,7 @@ def _checks(state: WorkflowState) -> NextAction:
 
 def _software(state: WorkflowState) -> NextAction:
     action = _checks(state)
-    if any(finding.code in PACEMAKER_OBSTACLES for finding in step_status(state, Step.SOFTWARE).blockers):
+    if any(finding.code in SETUP_OBSTACLES for finding in step_status(state, Step.SOFTWARE).blockers):
         return action
     # An installation can also end an error that has no fix of its own, such as different major versions.
     if action is _CONTINUE or (action is _CHECK_AGAIN and state.packages_to_install):
@@ -193,14 +193,14 @@ def _rollout(state: WorkflowState) -> NextAction:
     if state.recoverable:
         label = "Recover the interrupted change" if state.reboot is None else "Continue the reboot"
         return NextAction(label, NextActionKind.RECOVER)
-    if state.member_edit is None and (back := _go_back(state)):  # a dead node can be removed from a stopped cluster
+    if back := _go_back(state):
         return back
     if plan is None or state.conf is None:
         reason = "Press r to make a plan." if state.conf is not None else "Save the configuration first."
         return NextAction("Roll out", NextActionKind.APPLY, reason=reason)
     if plan.is_empty:
         return _CONTINUE
-    if state.packages_to_install:  # for example, on a node that is being added
+    if state.packages_to_install:  # for example, Pacemaker on a running cluster
         return _install(state)
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
     final = [refusal.sentence for refusal in plan.refusals if refusal.override is None]
@@ -317,4 +317,5 @@ async def _name_nodes(workflow: Workflow) -> None:
         async with workflow.busy("naming the nodes"):
             await workflow.members.propose_host_names()
             workflow.members.save_host_names()
+        async with workflow.busy("checking the packages"):
             await workflow.nodes.check_packages()  # the facts under the new names lack these checks

@@ -91,7 +91,9 @@ class Nodes(Operations):
     async def _check_packages(self, *, again: bool) -> None:
         state = self.state
         nodes = {node.name: node.facts for node in state.nodes if node.facts and node.live and node.facts.root}
-        if not state.packages_to_install or (not again and all(map(_can_install, nodes.values()))):
+        if not state.packages_to_install and not state.new_nodes:
+            return
+        if not again and all(map(_can_install, nodes.values())):
             return
         from corotui.workflow.package_checks import check_installation  # a running cluster does not need it
 
@@ -143,6 +145,12 @@ class Nodes(Operations):
         await self.store.evaluated()
         if needs_probe(self.state):
             await self.probe()
+
+    async def check_new_nodes(self) -> None:
+        """Run the checks of the set-up that change nothing, for nodes that were just proposed."""
+        async with self.store.busy("checking the new nodes"):
+            await self.check_packages()
+            await self.probe_if_needed()
 
     async def check_setup_again(self) -> None:
         """Query the nodes and test the links again. Raises RefusedError if a setup step has a new blocking error."""

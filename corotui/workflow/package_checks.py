@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from corotui.cluster.model import Install, InstallMethod
+from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.errors import CorotuiError
 from corotui.setup.prerequisites.corosync import has_pacemaker
@@ -20,14 +20,22 @@ from corotui.workflow.software import build_node
 from corotui.workflow.state import WorkflowState
 
 
-def _lacking(facts: NodeFacts, install: Install) -> dict[str, str]:
+def _lacking(facts: NodeFacts, state: WorkflowState) -> dict[str, str]:
     """Return the distribution's packages that the set-up installs on a node, with their names for people."""
+    install = state.cluster.install
     lacking = {}
     if install.method is InstallMethod.PACKAGE and not facts.corosync.path:
         lacking["corosync"] = "corosync"
-    if install.pacemaker and not has_pacemaker(facts):
+    if (install.pacemaker or _follows_members(facts.node, state)) and not has_pacemaker(facts):
         lacking["pacemaker"] = "Pacemaker"
     return lacking if facts.os.package_tool else {}
+
+
+def _follows_members(node: str, state: WorkflowState) -> bool:
+    """True if the rollout installs Pacemaker on a new node, because the members run it."""
+    if node not in state.new_nodes or state.cluster.install.method is InstallMethod.PRESENT:
+        return False
+    return any(facts.pacemaker_running for name, facts in state.facts.items() if name not in state.new_nodes)
 
 
 async def check_installation(state: WorkflowState, shells: Shells) -> dict[str, tuple[PackageCheck, ...]]:
@@ -35,7 +43,7 @@ async def check_installation(state: WorkflowState, shells: Shells) -> dict[str, 
 
     async def check_cluster(shell: Shell) -> tuple[PackageCheck, ...]:
         facts = state.facts[shell.node]
-        lacking = _lacking(facts, state.cluster.install)
+        lacking = _lacking(facts, state)
         if not lacking:
             return ()
         words = " ".join(service_words(facts.os, name) for name in lacking)

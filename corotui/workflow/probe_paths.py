@@ -31,7 +31,7 @@ def paths_to_probe(state: WorkflowState) -> tuple[ProbePath, ...]:
     if not paths:
         proposed = proposed_paths(tuple(state.selected_links.values()), grammar=release.grammar)
         paths = [replace(path, transport=proposed_transport(release)) for path in proposed]
-    return on_free_ports(paths, state.facts)
+    return on_free_ports(paths, state.facts, state.new_nodes)
 
 
 def current_probe(probe: ProbeReport | None, paths: Sequence[ProbePath]) -> ProbeReport | None:

@@ -238,8 +238,8 @@ class Rollout(Operations):
             shells = await self.shells.open([*self.state.node_names, *plan.members.leaving_names])
             if not isinstance(plan.request, ConfRequest):
                 return await self.track(plan.title, self._change_services(approved, shells, stop), plan)
-            if approved.prompted and self.state.is_setting_up and self.state.probe is not None:
-                await self.nodes.check_setup_again()  # hours may have passed since the steps got their ticks
+            if self._needs_setup_check(approved):
+                await self.nodes.check_setup_again()
             edit = self.state.member_edit
             title = plan.request.title or f"Rollout to {format_count(len(plan.nodes), 'node')}"
             outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)
@@ -252,6 +252,12 @@ class Rollout(Operations):
             if refresh:
                 await self.refresh_after(outcome)
             return outcome
+
+    def _needs_setup_check(self, approved: Approved[Plan]) -> bool:
+        state = self.state
+        if state.probe is None:  # a fix can bring in a reinstalled node, without having passed the steps
+            return bool(state.new_nodes) and approved.plan.request == DIRECTORY_CONF
+        return approved.prompted and state.needs_setup  # hours may have passed since the steps got their ticks
 
     def callbacks(self, is_prompted: bool) -> Callbacks:
         """Return what a change needs after a deviation. A change that flags alone have approved never prompts."""

@@ -7,28 +7,32 @@ from collections.abc import Iterable, Iterator
 from corotui.cluster.finding import (
     COROSYNC_MISSING,
     HOST_FIREWALL,
-    PACEMAKER_OBSTACLES,
+    NAME_OF_OTHER_NODE,
     RUNNING_CLUSTER,
+    SETUP_OBSTACLES,
     Finding,
     Severity,
 )
+from corotui.cluster.phrasing import format_list
 from corotui.engine.approve.refusal import Override, Refusal
+from corotui.setup.prerequisites.corosync import SERVICE_MISSING
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE, describe_enabling
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import step_status
+from corotui.workflow.step_status import step_status, untested_prerequisites
 
 _INSTALLED_CODES = frozenset(
     {
         COROSYNC_MISSING,
         "corosync-broken",
         "corosync-too-old",
-        "corosync-service-missing",
         "corosync-series-differ",
         "corosync-versions-differ",
     }
 )
 """Codes of findings about the corosync installation, which are fixed by installing or replacing packages."""
-_PLANNED_CODES = frozenset({RUNNING_CLUSTER, "address-gone"})
+_REPLACED_CODES = frozenset({SERVICE_MISSING, "corosync-shadowed"})
+"""Codes of findings that a source build can end, if it replaces the node's corosync."""
+_PLANNED_CODES = frozenset({RUNNING_CLUSTER, NAME_OF_OTHER_NODE, "address-gone"})
 """Codes of findings that the rollout's planner refuses, each with a flag of its own."""
 
 
@@ -39,8 +43,12 @@ def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
     """
     errors: list[Finding] = []
     for step in (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE):
-        errors += step_status(state, step).blockers
+        errors += [finding for finding in step_status(state, step).blockers if not _is_replaced(finding, state)]
     return tuple(finding for finding in errors if finding.code not in _INSTALLED_CODES | _PLANNED_CODES)
+
+
+def _is_replaced(finding: Finding, state: WorkflowState) -> bool:
+    return finding.code in _REPLACED_CODES and finding.node in state.nodes_to_install
 
 
 def _probe_errors(state: WorkflowState) -> tuple[Finding, ...]:
@@ -97,14 +105,14 @@ def setup_refusals(state: WorkflowState) -> tuple[Refusal, ...]:
     for finding in _probe_errors(state):
         if not remedy_commands([finding]):
             next_step = f"{_manual_fix(finding)} Use --allow-finding {finding.code} to proceed anyway."
-            refusals.append(Refusal(finding.code, finding.what, None, next_step, Override.FINDING))
+            refusals.append(Refusal(finding.code, f"{finding.what} {finding.why}", None, next_step, Override.FINDING))
     return tuple(refusals)
 
 
 def _refusal(finding: Finding) -> Refusal:
     if finding.code == PACKAGE_UNAVAILABLE:  # only the package manager's error says what is missing
         return Refusal(finding.code, f"{finding.what} {finding.evidence[0].text}", None, _manual_fix(finding))
-    if finding.code in PACEMAKER_OBSTACLES:
+    if finding.code in SETUP_OBSTACLES:
         next_step = f"{_manual_fix(finding)} Use --allow-finding {finding.code} to proceed anyway."
         return Refusal(finding.code, f"{finding.what} {finding.why}", None, next_step, Override.FINDING)
     return Refusal(finding.code, finding.what, finding.node, _manual_fix(finding))
@@ -114,13 +122,23 @@ def _manual_fix(finding: Finding) -> str:
     return next((remedy.manual for remedy in finding.remedies if remedy.manual), "Run `corotui check` for details.")
 
 
-def network_notes(state: WorkflowState) -> tuple[str, ...]:
-    """Return the sentences with which a plan reports the probe's warnings, and what is not tested."""
-    if not state.is_setting_up:
+def setup_notes(state: WorkflowState) -> tuple[str, ...]:
+    """Return the sentences with which a plan lists what the set-up has not verified, and the warnings about that."""
+    if not state.needs_setup:
         return ()
+    notes = []
+    for step in (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE, Step.NETWORK):
+        for finding in state.findings_of(step):
+            if finding.code in state.ignored_codes:
+                notes.append(f"Ignored in the {step.title()} step: {finding.what}")
+            elif finding.severity is Severity.WARNING and step is Step.PREREQUISITES:
+                notes.append(finding.what)
+    if untested := untested_prerequisites(state):
+        notes.append(f"These prerequisites were not tested: {format_list(untested)}.")
     if state.probe is None:
-        return ("The links are not tested yet.",)
-    blockers = state.probe.blockers
-    return tuple(
-        item.what for item in state.probe.findings if item.severity is not Severity.OK and item not in blockers
-    )
+        return (*notes, "The links are not tested yet.")
+    for finding in state.probe.findings:
+        is_reported = finding in state.probe.blockers or finding.code in state.ignored_codes
+        if finding.severity is not Severity.OK and not is_reported:
+            notes.append(finding.what)
+    return tuple(notes)

@@ -283,6 +283,8 @@ class MemberEdit:
     """Messages about other changes to corosync.conf that the membership change involves."""
     removed: tuple[MemberRecord, ...] = ()
     """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
+    added: tuple[str, ...] = ()
+    """The names of the nodes to add."""
     moves_link: bool = False
     """True if a link gets new addresses, and should do so through a temporary link."""
 
@@ -350,6 +352,8 @@ class WorkflowState:
     """The nodes whose facts are being gathered and evaluated."""
     checking_packages: bool = False
     """True while the package managers are asked for what the set-up would install."""
+    new_nodes: tuple[str, ...] = ()
+    """The nodes that the next rollout adds to the running cluster: proposed, replaced or reinstalled ones."""
     has_outdated_nodelist: bool = False
     """True if the corosync.conf of a new cluster lists other machines than cluster.toml."""
     ignored_codes: frozenset[str] = frozenset()
@@ -395,13 +399,18 @@ class WorkflowState:
 
     @property
     def is_setting_up(self) -> bool:
-        """True while no node is known to run this cluster. Each setup step then requires the steps before it."""
+        """True while no node is known to run this cluster."""
         findings = (*self.findings_of(Step.NODES), *self.findings_of(Step.PREREQUISITES))
         elsewhere = {finding.node for finding in findings if finding.code in (RUNNING_CLUSTER, SAMPLE_RUNNING)}
         for name, facts in self.facts.items():
             if facts.corosync.running and not facts.corosync.sample and name not in elsewhere:
                 return False
         return True
+
+    @property
+    def needs_setup(self) -> bool:
+        """True if a rollout would start a node for the first time. Each setup step then requires those before it."""
+        return bool(self.new_nodes) or self.is_setting_up
 
     @property
     def has_pacemaker(self) -> bool:
@@ -616,6 +625,7 @@ class StateChanges(TypedDict, total=False):
     probe: ProbeReport | None
     checking: frozenset[str]
     checking_packages: bool
+    new_nodes: tuple[str, ...]
     has_outdated_nodelist: bool
     ignored_codes: frozenset[str]
     outcome: Outcome | None

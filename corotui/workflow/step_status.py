@@ -12,7 +12,7 @@ from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import ProgressKind, Step, StepState, StepStatus, WorkflowState
 
 PREPARATION_STEPS = (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE, Step.NETWORK, Step.CONFIGURATION)
-"""The steps that a first rollout requires."""
+"""The steps that a rollout requires before it starts a node for the first time."""
 
 
 class _Result(NamedTuple):
@@ -39,9 +39,11 @@ def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
 
 
 def open_step_before(state: WorkflowState, step: Step) -> StepStatus | None:
-    """Return the first earlier step that keeps a new cluster from this step, or None."""
-    if not state.is_setting_up:
+    """Return the first earlier step that keeps a new cluster or a new node from this step, or None."""
+    if not state.needs_setup:
         return None
+    if step is Step.ROLLOUT and state.member_edit is not None and not state.member_edit.added:
+        return None  # a node can be removed, whatever the state of the others
     for earlier in PREPARATION_STEPS:
         if earlier is step:
             break
@@ -52,7 +54,7 @@ def open_step_before(state: WorkflowState, step: Step) -> StepStatus | None:
 
 
 def needs_probe(state: WorkflowState) -> bool:
-    """True if no running cluster uses the selected links, and they can be tested but have not been."""
+    """True if some node does not use the selected links yet, and they can be tested but have not been."""
     if state.probe is not None or not state.selected_links or _uses_running_links(state):
         return False
     # These errors would make the probe fail, and be reported a second time.
@@ -63,14 +65,14 @@ def needs_probe(state: WorkflowState) -> bool:
 
 
 def link_warnings(state: WorkflowState) -> tuple[Finding, ...]:
-    """Return the faults that the probe has found on the links of a new cluster, unless they were accepted."""
-    if state.probe is None or not state.is_setting_up:
+    """Return the faults that the probe has found on the links of new nodes, unless they were accepted."""
+    if state.probe is None or not state.needs_setup:
         return ()
     return tuple(finding for finding in state.probe.degradations if finding.code not in state.ignored_codes)
 
 
 def _uses_running_links(state: WorkflowState) -> bool:
-    return not state.is_setting_up and state.conf is not None and state.selected_links == state.conf_links
+    return not state.needs_setup and state.conf is not None and state.selected_links == state.conf_links
 
 
 def _blocked(errors: Sequence[Finding]) -> _Result:
@@ -120,16 +122,21 @@ def _prerequisites(state: WorkflowState) -> _Result:
         return _Result(StepState.TODO)
     if not all(node.live for node in state.nodes):
         return _Result(StepState.STALE, "not checked now")
+    findings = state.findings_of(Step.PREREQUISITES)
+    if warnings := sum(finding.severity is Severity.WARNING for finding in findings):
+        return _Result(StepState.NEEDS_ATTENTION, format_count(warnings, "warning"), is_tolerated=True)
+    if untested := untested_prerequisites(state):
+        return _Result(StepState.TODO, f"not tested: {format_list(untested, most=2)}", is_tolerated=True)
+    return _Result(StepState.DONE, "all checks passed")
+
+
+def untested_prerequisites(state: WorkflowState) -> list[str]:
+    """Return the titles of the prerequisites that could not be checked on some node."""
     from corotui.setup.prerequisites.table import (
         PREREQUISITES,  # `status` and the console's first screen do not need it
     )
 
-    findings = state.findings_of(Step.PREREQUISITES)
-    if warnings := sum(finding.severity is Severity.WARNING for finding in findings):
-        return _Result(StepState.NEEDS_ATTENTION, format_count(warnings, "warning"), is_tolerated=True)
-    if untested := [check.title for check in PREREQUISITES if None in map(check.observe, state.facts.values())]:
-        return _Result(StepState.TODO, f"not tested: {format_list(untested, most=2)}", is_tolerated=True)
-    return _Result(StepState.DONE, "all checks passed")
+    return [check.title for check in PREREQUISITES if None in map(check.observe, state.facts.values())]
 
 
 def _software(state: WorkflowState) -> _Result:
@@ -168,6 +175,8 @@ def _network(state: WorkflowState) -> _Result:
     if probe is not None and links and probe.tested_links >= links.keys():
         if any(finding.severity is Severity.WARNING for finding in probe.findings):
             return _Result(StepState.NEEDS_ATTENTION, "tested, with warnings", is_tolerated=True)
+        if probe.is_one_way:
+            return _Result(StepState.TODO, f"tested toward {format_list(state.new_nodes, most=2)}", is_tolerated=True)
         return _Result(_done_or_stale(state), f"{format_count(len(links), 'link')} tested")
     if _is_applied(state) and _uses_running_links(state) and state.ring is not None and state.ring.healthy:
         return _Result(_done_or_stale(state), "in use by the cluster")
@@ -190,7 +199,7 @@ def _configuration(state: WorkflowState) -> _Result:
         return _blocked(errors)
     if state.selected_links != state.conf_links:  # the probe has tested other links than a rollout would use
         return _Result(StepState.TODO, "the chosen links are not saved")
-    return _Result(StepState.DONE, "corosync.conf saved")
+    return _Result(StepState.DONE, "corosync.conf saved" if state.member_edit is None else "proposed, with no error")
 
 
 def _rollout(state: WorkflowState) -> _Result:

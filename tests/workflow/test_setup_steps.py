@@ -10,8 +10,6 @@ import pytest
 
 from corotui.cluster.events import Connection
 from corotui.cluster.model import Install, InstallMethod, Ssh
-from corotui.conf.document import parse
-from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.prerequisites import check_result, render_checks
 from corotui.directory.directory import Directory
@@ -20,55 +18,22 @@ from corotui.engine.approve.refusal import Override
 from corotui.engine.requests import ConfRequest
 from corotui.errors import RefusedError
 from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes
-from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import EndState
 from corotui.setup.prerequisites.table import PREREQUISITES
 from corotui.stack.facts.model import Address, Corosync, Disk, Firewall, Interface, PortUse, Service
-from corotui.workflow.findings import evaluate_state
-from corotui.workflow.next_action import NextActionKind, main_action
+from corotui.workflow.next_action import NextActionKind
 from corotui.workflow.probe_paths import paths_to_probe
-from corotui.workflow.setup_errors import fixable_errors, network_notes, setup_refusals
+from corotui.workflow.setup_errors import fixable_errors, setup_notes, setup_refusals
 from corotui.workflow.state import Step, StepState
 from corotui.workflow.step_status import needs_probe, open_step_before, step_status
 from tests.support.open_workflow import opened
+from tests.support.setup_states import KNET, UDPU, conf_of, corosync, enter, evaluated, machines, probed
 from tests.support.simulated_probe import into, simulate
-from tests.support.states import NAMES, NODES, NOW, checked, facts, plan, workflow_state
+from tests.support.states import NAMES, NODES, NOW, plan
 
-
-def conf_of(name, *numbers):
-    return generate_conf(ClusterSpec(name, tuple(NodeSpec(f"node{n}", n, (f"10.77.0.{n}",)) for n in numbers)))
-
-
-KNET = conf_of("db", 1, 2, 3)
-UDPU = KNET.replace(b"knet", b"udpu").replace(b"aes256", b"none").replace(b"sha256", b"none")
 OTHER = conf_of("one", 3, 4).replace(b"config_version: 1", b"config_version: 7")
 CHAIN = "chain input {\ntype filter hook input priority 0; policy drop;\nct state established accept\n}"
 STATEFUL = Firewall("nftables", True, f"table inet filter {{\n{CHAIN}\n}}")
-
-
-def evaluated(state, known_digests=()):
-    return replace(state, **evaluate_state(state, known_digests))
-
-
-def machines(conf=KNET, **node3):
-    """Return the state of three sound machines, with these changes to the facts of node3."""
-    base = workflow_state()
-    nodes = [replace(node, facts=checked(node.facts)) for node in base.nodes]
-    nodes[2] = replace(nodes[2], facts=replace(nodes[2].facts, **node3))
-    return evaluated(replace(base, nodes=tuple(nodes), conf=conf, plan=plan()))
-
-
-def probed(state, faults=(), **options):
-    seen = replace(simulate(3, faults, **options), paths=paths_to_probe(state))
-    return evaluated(replace(state, probe=report_probe(seen, parse(KNET), NAMES, state.facts)))
-
-
-def corosync(conf, running=1):
-    return facts("node3", running=running, conf=conf.decode()).corosync
-
-
-def enter(state, step):
-    return main_action(replace(state, step=step)).kind
 
 
 def test_sound_machines_reach_the_rollout_only_after_the_probe():
@@ -78,7 +43,7 @@ def test_sound_machines_reach_the_rollout_only_after_the_probe():
     state = probed(state)
     assert step_status(state, Step.NETWORK).state is StepState.DONE
     assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY
-    assert setup_refusals(state) == network_notes(state) == ()
+    assert setup_refusals(state) == setup_notes(state) == ()
 
 
 @pytest.mark.parametrize(
@@ -152,7 +117,7 @@ def test_probe_that_cannot_run_gives_no_tick_and_does_not_block():
     state = probed(machines(), states={2: EndState.FAILED})
     status = step_status(state, Step.NETWORK)
     assert (status.state, status.is_passable) == (StepState.NEEDS_ATTENTION, True)
-    assert network_notes(state)
+    assert setup_notes(state)
 
 
 def test_ignored_error_passes_without_a_tick():
@@ -164,7 +129,9 @@ def test_ignored_error_passes_without_a_tick():
 
 
 def test_change_of_a_running_cluster_needs_no_probe():
-    state = machines(corosync=corosync(KNET))
+    state = machines()
+    nodes = tuple(replace(node, facts=replace(node.facts, corosync=corosync(KNET))) for node in state.nodes)
+    state = evaluated(replace(state, nodes=nodes))
     assert not needs_probe(state)
     assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY
 
@@ -210,7 +177,7 @@ def test_stopped_cluster_is_not_downgraded_to_the_release_in_cluster_toml(versio
     ],
 )
 def test_name_that_points_to_another_machine_blocks(conf, node3, is_confused):
-    blockers = step_status(machines(conf, **node3), Step.NETWORK).blockers
+    blockers = step_status(machines(conf, **node3), Step.NODES).blockers
     assert ("name-of-other-node" in {finding.code for finding in blockers}) is is_confused
 
 

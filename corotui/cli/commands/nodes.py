@@ -106,9 +106,9 @@ async def check(args: argparse.Namespace, out: Output) -> int:
     if is_harmless and is_verified and not failed:
         nodes = format_count(len(state.nodes), "node")
         out.data(f"{out.mark('ok')} No problems found that would prevent {nodes} from forming a cluster.")
-    if state.is_setting_up and state.probe is None:
+    if state.needs_setup and state.probe is None:
         out.data(f"{out.mark('warning')} The links were not tested.")
-    blocked = [status.step.title() for status in state.steps if status.blockers and state.is_setting_up]
+    blocked = [status.step.title() for status in state.steps if status.blockers and state.needs_setup]
     if blocked:
         out.data(f"{out.mark('error')} The setup stops at the {blocked[0]} step.")
     return _conclude(state.findings, failed, out) or (exit_codes.FAILED if blocked else exit_codes.DONE)
@@ -134,7 +134,7 @@ async def _examine(
             await _use(workflow, networks, out)
         if args.prove:
             await workflow.nodes.probe()
-        elif tests_new_links and workflow.state.is_setting_up:
+        elif tests_new_links and workflow.state.needs_setup:
             await workflow.nodes.probe_if_needed()
         return workflow.state, workflow.unreachable_nodes
 

@@ -11,7 +11,7 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 from textual.geometry import Size
 
-from corotui.cluster.finding import PACEMAKER_OBSTACLES, RUNNING_CLUSTER, Finding
+from corotui.cluster.finding import RUNNING_CLUSTER, SETUP_OBSTACLES, Finding
 from corotui.cluster.phrasing import format_clock, format_count, format_wait
 from corotui.console import changes
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
@@ -319,7 +319,7 @@ class StepPane(ConsolePart, Vertical):
         status = open_step_before(self.state, self.step) or step_status(self.state, self.step)
         errors = status.blockers
         if status.step not in (Step.NETWORK, Step.CONFIGURATION):
-            errors = tuple(finding for finding in errors if finding.code in (RUNNING_CLUSTER, *PACEMAKER_OBSTACLES))
+            errors = tuple(finding for finding in errors if finding.code in (RUNNING_CLUSTER, *SETUP_OBSTACLES))
         if self.step is Step.NETWORK:
             errors = errors or link_warnings(self.state)
         reason = self.console.refusal() or ("" if errors else "There is no error that can be ignored.")

@@ -21,7 +21,7 @@ from corotui.console.render.layout import BLANK_ROW, GLYPHS, WIDE, Cell, RenderC
 from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
-from corotui.workflow.step_status import step_status
+from corotui.workflow.step_status import open_step_before, step_status
 
 _CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
@@ -71,7 +71,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 
 def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return the errors that need another login or another node, each with the keys that resolve it."""
+    """Return the errors that need another login, name or node, each with the keys that resolve it."""
     blockers = step_status(state, Step.NODES).blockers
     rows: list[Row] = []
     if lacking_root := [finding.node or "" for finding in blockers if finding.code == NOT_ROOT]:
@@ -83,6 +83,12 @@ def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
             "Select the node and press x to leave it out. To manage that cluster instead, press a in the cluster "
             "list. Press I only to take the node away from that cluster."
         )
+        rows += context.text(text, style="accent", first="  ")
+    if mistaken := [finding for finding in blockers if finding.code not in (NOT_ROOT, RUNNING_CLUSTER)]:
+        for finding in mistaken:
+            rows += context.text(finding.what, first=mark("error"))
+        rows += context.note(mistaken[0].why, first="  ")
+        text = "Select the node, and press e to correct its name or host, or x to leave it out."
         rows += context.text(text, style="accent", first="  ")
     return [*rows, BLANK_ROW] if rows else []
 
@@ -124,11 +130,13 @@ class NodesPane(StepPane):
 
     step = Step.NODES
     _failed: tuple[str, ...] = ()
+    _typed: Mapping[str, str] | None = None
+    """The form's values for the nodes that were last proposed."""
 
     def update_content(self) -> None:
         super().update_content()
         state = self.state
-        if state.busy or state.is_formed or not self.row_list.rows:
+        if state.busy or (state.is_formed and not state.new_nodes) or not self.row_list.rows:
             return
         # The advice refers to `e` and `x`, which act on the selected node.
         blocked = {finding.node for finding in step_status(state, Step.NODES).blockers}
@@ -265,6 +273,7 @@ class NodesPane(StepPane):
 
         state = self.state
         if state.is_formed or (is_cluster_running(state.conf, state.facts) and not _is_draft(state)):
+            self._typed = typed
             self.start(self._propose_additions, listed, typed)
             return
         nodes = without_link_addresses(listed.entries)
@@ -280,6 +289,7 @@ class NodesPane(StepPane):
         self.row_list.select(nodes[-1].name)
 
     async def _propose_additions(self, listed: NodeList, typed: Mapping[str, str]) -> None:
+        await self.workflow.until_idle()  # the console may have begun to refresh itself while the form was open
         try:
             await self.workflow.members.propose_additions(listed.entries)
         except (NodeUnreachableError, HostKeyError) as error:
@@ -291,9 +301,15 @@ class NodesPane(StepPane):
         if self.state.is_proxmox and self.workflow.proxmox_join.is_needed:
             await plan_and_confirm(self.console, partial(plan_join, self.console, listed.entries))
         elif self.state.member_edit is not None:
-            self.console.go_to_step(Step.ROLLOUT)
+            await self.workflow.nodes.check_new_nodes()
+            stop = open_step_before(self.state, Step.ROLLOUT)
+            self.console.go_to_step(Step.ROLLOUT if stop is None else stop.step)
 
     def _change_node(self, node: Node) -> None:
+        if _is_proposed(self.state, node):  # it is not in cluster.toml, so it is proposed again
+            self.workflow.members.drop_proposal()
+            self._add_node(self._typed)
+            return
         is_member = self.state.conf is not None and not _is_draft(self.state)
         self.console.open_dialog(EditNodeForm(partial(self._save_changed, node), node, is_member=is_member))
 
@@ -325,6 +341,10 @@ class NodesPane(StepPane):
             self.console.go_to_step(Step.ROLLOUT)
 
     def _remove_node(self, node: Node) -> None:
+        if _is_proposed(self.state, node):
+            self.workflow.members.drop_proposal()
+            self.console.show_message("Discarded the proposed change. No file was written.")
+            return
         if _is_member(self.state, node):
             self._propose_removal(node)
             return
@@ -346,6 +366,10 @@ class NodesPane(StepPane):
 
     def _toggle_without(self, node: Node) -> None:
         self.workflow.members.skip_nodes(() if self.state.without else (node.name,))
+
+
+def _is_proposed(state: WorkflowState, node: Node) -> bool:
+    return state.member_edit is not None and node.name in state.member_edit.added
 
 
 def _is_draft(state: WorkflowState) -> bool:

@@ -26,6 +26,7 @@ from corotui.engine.approve.plan_text import PlanText, describe_plan
 from corotui.engine.nodes.new_nodes import ManualStep
 from corotui.engine.nodes.node_plan import ABSENT, KeyAction, NodePlan
 from corotui.engine.record.journal import COMMIT, LEAVE, TEST, UNDO, RunState
+from corotui.workflow.setup_errors import setup_notes
 from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState
 from corotui.workflow.step_status import open_step_before
 
@@ -57,7 +58,7 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
         _render_manual_steps(state.outcome.manual_steps if state.outcome else (), context),
         _render_members(state, context),
     )
-    if state.conf is not None and state.member_edit is None and (earlier := open_step_before(state, Step.ROLLOUT)):
+    if state.conf is not None and (earlier := open_step_before(state, Step.ROLLOUT)):
         return sections(above, _render_open_step(earlier, context))
     if plan is None:
         text = "There is no plan yet. Press r to compare the nodes with the configuration. This changes nothing."
@@ -66,7 +67,8 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
         elif state.busy:
             text = "Creating the plan."
         return sections(above, [] if state.recoverable else context.text(text))
-    return sections(above, context.side_by_side(partial(render_plan, plan), partial(render_diffs, plan)))
+    noted = replace(plan, warnings=(*setup_notes(state), *plan.warnings))
+    return sections(above, context.side_by_side(partial(render_plan, noted), partial(render_diffs, plan)))
 
 
 def _render_open_step(earlier: StepStatus, context: RenderContext) -> list[Row]:
@@ -253,9 +255,8 @@ def describe_changes(progress: Progress) -> str:
     if all(state is ProgressState.TODO for state in states):
         if COMMIT not in progress.steps:  # a reboot or an everyday action changes the nodes from its first step
             return ""
-        if progress.running:
-            return "The nodes are not changed until the commit step."
-        return "No node was changed." if progress.error else ""
+        # An error says itself what was changed. A new node may have got packages.
+        return "No configuration is replaced until the commit step." if progress.running else ""
     is_restart = all(state is ProgressState.SKIPPED for state in states)
     if is_restart or UNDO in progress.cells or not progress.running:  # after the end, the outcome describes the state
         return ""

@@ -97,6 +97,9 @@ def explain(nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Ce
         return ()
     known = [node for node in nodes if any(node in cell for cell in (*marked, *clean))]
     if not clean and len(marked) > 1:
+        unreached = {receiver for _, receiver in marked}
+        if len(unreached) == 1:
+            return (Region(Scope.INTO, (tuple(unreached),)),)
         return (Region(Scope.LINK, (tuple(known),)),)
     groups = _connected_groups(known, clean)
     found = [Region(Scope.SPLIT, groups)] if len(groups) > 1 else []
@@ -303,13 +306,30 @@ class PathPairs:
         if seen is None:
             return None
         if seen.ring_connected or seen.arrived or seen.milliseconds or (back is not None and back.milliseconds):
-            return True
-        return None if seen.sent < _MIN_PACKETS and not seen.error else False
+            return None if self.is_to_member(cell) else True
+        if seen.sent < _MIN_PACKETS and not seen.error:
+            return None
+        if self.path.new_nodes and cell[1] not in self.path.new_nodes:
+            # A firewall may allow only corosync's port. The loss counts if a member's packets reach that other port.
+            from_members = [pair for pair in self.pairs.values() if pair.sender not in self.path.new_nodes]
+            is_open = any(pair.arrived for pair in from_members if pair.receiver == cell[1])
+            return False if is_open and self.is_to_member(cell) else None
+        return False
+
+    def is_to_member(self, cell: Cell) -> bool:
+        """True if a new node sends to a member. That tests another port than the one of the member's corosync."""
+        return cell[0] in self.path.new_nodes and cell[1] not in self.path.new_nodes
 
     @property
     def all_cells(self) -> frozenset[Cell]:
         """Every ordered pair of the path's nodes, including nodes that did not take part in the probe."""
         return frozenset(permutations(self.ends, 2))
+
+    @property
+    def testable_cells(self) -> frozenset[Cell]:
+        """The pairs that the probe is about: all, or those whose receiver will join a running cluster."""
+        new_nodes = self.path.new_nodes
+        return frozenset(cell for cell in self.all_cells if not new_nodes or cell[1] in new_nodes)
 
     @property
     def open_cells(self) -> frozenset[Cell]:
@@ -385,7 +405,7 @@ def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
         if faulty.isdisjoint(cell):
             if reason := _reason(path, cell, facts):
                 by_reason.setdefault(reason, set()).add(cell)
-            elif path.passed(cell) is False:
+            elif path.passed(cell) is False and not _is_closed_port(path, cell, facts):
                 silent.add(cell)
     for (symptom, owner, host, by, rule), cells in by_reason.items():
         for region in path.explain(cells):
@@ -426,6 +446,13 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
     """Return the direct evidence about one pair from corosync, the kernel, ICMP or a firewall rule, or None."""
     seen = path.pairs[cell]
     sender, receiver = cell
+    if path.is_to_member(cell):
+        # Only the rules show what would happen to packets for the member's real port.
+        for rule in _dropping_rules(path.path, cell, facts):
+            if rule.is_certain:
+                return _symptom_of(rule), Owner.FIREWALL, rule.node, "", rule
+        if _is_closed_port(path, cell, facts):
+            return None
     if path.passed(cell) is not False:
         if seen.source:
             return Symptom.SOURCE, Owner.ROUTE, sender, seen.source, None
@@ -441,8 +468,7 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
         is_reported = rule.node == node or (error is SendError.FILTERED and rule.node == sender)
         if not (rule.is_certain or is_silent or is_reported):
             continue
-        symptom = Symptom.REJECTED if "reject" in rule.text.lower() else Symptom.BLOCKED
-        return symptom, Owner.FIREWALL, rule.node, "", rule
+        return _symptom_of(rule), Owner.FIREWALL, rule.node, "", rule
     match error:
         case SendError.NONE | SendError.OTHER:
             return None
@@ -455,6 +481,17 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
     return Symptom.REJECTED, Owner.FIREWALL if node else Owner.NETWORK, node, "" if node else by, None
 
 
+def _is_closed_port(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> bool:
+    """True if a firewall may drop a new node's packets for a member only because they are not for corosync's port."""
+    if not path.is_to_member(cell):
+        return False
+    return any(_dropping_rules(replace(path.path, port=path.path.probed_port), cell, facts))
+
+
+def _symptom_of(rule: DroppingRule) -> Symptom:
+    return Symptom.REJECTED if "reject" in rule.text.lower() else Symptom.BLOCKED
+
+
 _COUNTERS = regex(r" packets \d+ bytes \d+")
 """Matches the packet counters of a firewall rule, which were read before the probe ran."""
 
@@ -462,16 +499,18 @@ _COUNTERS = regex(r" packets \d+ bytes \d+")
 def _dropping_rules(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) -> Iterator[DroppingRule]:
     """Yield the firewall rules on the sender and the receiver that drop the packets between them, or may do so."""
     sender, receiver = (next(end for end in path.ends if end.node == node) for node in cell)
+    port = path.port if path.uses_real_port else path.probed_port
+    # If both nodes send from their listening port, a stateful filter treats incoming packets as replies.
+    is_symmetric = not path.uses_real_port or path.transport.source_port(port) == port
     for end in (sender, receiver):
         incoming = end is receiver
         packet = Packet(
-            path.probed_port,
+            port,
             (sender.address,),
             (receiver.address,),
             frozenset({end.interface}),
             outgoing=not incoming,
-            # If both nodes send from their listening port, a stateful filter treats incoming packets as replies.
-            is_reply=incoming and path.probed_transport.source_port(path.probed_port) == path.probed_port,
+            is_reply=incoming and is_symmetric,
         )
         for firewall in facts[end.node].firewalls if end.node in facts else ():
             for outcome in filter_packet(firewall.tool, firewall.rules, packet) if firewall.is_whole else ():

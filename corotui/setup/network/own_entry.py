@@ -5,14 +5,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import NAME_OF_OTHER_NODE, Finding, Remedy, Severity
 from corotui.stack.facts.model import NodeFacts
 
 
-def own_entry_findings(facts: Mapping[str, NodeFacts], listed: Collection[str]) -> Iterator[Finding]:
-    """Yield an error for each node that would take the wrong entry. `listed` are the names in the nodelist."""
+def own_entry_findings(
+    facts: Mapping[str, NodeFacts], listed: Collection[str], new: Collection[str] = ()
+) -> Iterator[Finding]:
+    """Yield an error for each node that would take the wrong entry.
+
+    `listed` are the names in the nodelist. The nodes in `new` are not members, even if corosync is running there.
+    """
     for node, node_facts in facts.items():
-        is_member = node_facts.corosync.running and not node_facts.corosync.sample
+        is_member = node_facts.corosync.running and not node_facts.corosync.sample and node not in new
         if node not in listed or is_member:
             continue
         matches, reason = _matching_names(node_facts, listed)
@@ -21,7 +26,7 @@ def own_entry_findings(facts: Mapping[str, NodeFacts], listed: Collection[str]) 
             manual = f"Give {other} another name (key e in the Nodes step), or correct the name on the machine."
             yield Finding(
                 Severity.ERROR,
-                "name-of-other-node",
+                NAME_OF_OTHER_NODE,
                 f"The node name {other} {reason} {node}.",
                 node=node,
                 why=f"corosync finds its own entry by name, so {node} would take the address and node ID of {other}.",

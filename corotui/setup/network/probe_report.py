@@ -273,7 +273,7 @@ def _capture_hint(cause: Cause, path: ProbePath) -> str:
     """Explain how to use tcpdump to find out whether the node or the network drops the packets."""
     node = cause.region.groups[-1][0]
     interface = next(end.interface for end in path.ends if end.node == node)
-    listen = f"Run `tcpdump -ni {interface or 'any'} udp port {path.probed_port}` on {node} during a probe"
+    listen = f"Run `tcpdump -ni {interface or 'any'} udp port {path.port_of(node)}` on {node} during a probe"
     if cause.region.scope is Scope.OUT_OF:
         return f"{listen}. If it shows outgoing packets, a switch, a router or the cloud is dropping them."
     return (
@@ -313,7 +313,8 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
         if not path.transport.is_udp:
             what = f"Link {path.link} uses {path.transport.name}, but the probe can test only UDP."
             yield Finding(Severity.INFO, "udp-unproven", what, place=f"link {path.link}", basis=SEEN)
-    other = [path for path in observations.paths if path.probed_port != path.port]
+    yield from _untested_on_members(observations.paths)
+    other = [path for path in observations.paths if path.probed_port != path.port and not path.new_nodes]
     if other:
         listed = format_list([f"{path.probed_port} instead of {path.port}" for path in other])
         yield Finding(
@@ -325,6 +326,28 @@ def untested_findings(observations: Observations) -> Iterator[Finding]:
             "on that node.",
             basis=SEEN,
         )
+
+
+def _untested_on_members(paths: Sequence[ProbePath]) -> Iterator[Finding]:
+    in_use = [path for path in paths if path.new_nodes]
+    if not in_use:
+        return
+    ports = format_list([str(path.port) for path in in_use])
+    what = f"Packets from {_new_nodes(in_use[0])} to UDP {ports} on the members"
+    if any(path.transport.group for path in in_use):
+        what += ", and multicast packets,"
+    yield Finding(
+        Severity.INFO,
+        "other-ports",
+        f"{what} were not tested, because corosync is listening there.",
+        why="corotui has checked the nodes' own firewall rules for them, and has sent packets to another port. "
+        "Make sure that a security group or a firewall between the nodes allows them too.",
+        basis=SEEN,
+    )
+
+
+def _new_nodes(path: ProbePath) -> str:
+    return format_list([end.node for end in path.ends if end.node in path.new_nodes], most=5)
 
 
 def qnetd_findings(observations: Observations) -> Iterator[Finding]:
@@ -485,14 +508,19 @@ class ProbeReport:
 
     @property
     def tested_links(self) -> frozenset[int]:
-        """The links on which every node sent as corosync would, whatever the result."""
+        """The links on which every node that has yet to start sent as corosync would, whatever the result."""
         absent = {end.link for end in self.observations.ends if end.state in _UNTESTED_REASONS}
-        return frozenset(path.link for path in self.observations.paths if path.is_exact) - absent
+        return frozenset(path.link for path in self.observations.paths if path.uses_real_port) - absent
+
+    @property
+    def is_one_way(self) -> bool:
+        """True if the real ports were tested only on the nodes that will join a running cluster."""
+        return any(path.new_nodes for path in self.observations.paths)
 
     @property
     def blockers(self) -> tuple[Finding, ...]:
         """The findings for which a rollout would fail. It waits for every link, even if another link works."""
-        if not all(path.is_exact for path in self.observations.paths):
+        if not all(path.uses_real_port for path in self.observations.paths):
             return ()  # a firewall may be open only for what corosync sends
         return tuple(
             finding
@@ -554,7 +582,7 @@ def report_probe(
         found += [
             Finding(Severity.OK, "udp-passes", f"{_summary(path)}.", place=f"link {path.path.link}", basis=SEEN)
             for path in pairs_by_path(observations)
-            if path.pairs and path.is_verified
+            if path.pairs and path.open_cells >= path.testable_cells
         ]
     return ProbeReport(observations, causes, by_severity(found))
 
@@ -563,6 +591,10 @@ def _summary(path: PathPairs) -> str:
     passing = [seen for cell, seen in path.pairs.items() if path.passed(cell)]
     lost = [seen.loss for seen in passing if seen.loss]
     trips = [seen.milliseconds.minimum for seen in passing if seen.milliseconds is not None]
+    if path.path.new_nodes:
+        reached = path.open_cells & path.testable_cells
+        count = f"{len(reached)} of {len(path.testable_cells)}"
+        return f"UDP {path.path.port} passes on {count} paths to {_new_nodes(path.path)}"
     port = f"UDP {path.path.probed_port}"
     if not path.all_cells:
         return f"{port}: a single node needs no test"

@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import ServiceManager, command, restore_labels
 from corotui.cluster.conf_findings import as_finding
-from corotui.cluster.finding import COROSYNC_MISSING, SAMPLE_RUNNING, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import (
+    COROSYNC_MISSING,
+    PACKAGE_DIFFERS,
+    SAMPLE_RUNNING,
+    Evidence,
+    Finding,
+    Remedy,
+    Severity,
+)
 from corotui.cluster.model import Install, InstallMethod
-from corotui.cluster.phrasing import excerpt, format_count
+from corotui.cluster.phrasing import excerpt, format_count, format_list
 from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import Document, conf_nodes, member_addresses, parse
@@ -25,6 +33,7 @@ from corotui.setup.prerequisites.packages import (
 from corotui.stack.facts.gather import PROXMOX, PROXMOX_HA
 from corotui.stack.facts.model import NodeFacts
 
+SERVICE_MISSING = "corosync-service-missing"
 OLDEST_RELEASE = Version(1, 4)
 """The oldest supported corosync release. Older series lack udpu (added in 1.3) and the tools that corotui uses."""
 
@@ -48,17 +57,24 @@ def has_sample_conf(facts: NodeFacts) -> bool:
     return corosync.sample or summarize(conf, corosync.release or DEFAULT_RELEASE).is_package_sample
 
 
-def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Finding]:
-    """Yield all findings about the corosync installation."""
+def has_cluster_conf(facts: NodeFacts) -> bool:
+    """Return True if the node has the corosync.conf of some cluster."""
+    return facts.corosync.conf is not None and not has_sample_conf(facts)
+
+
+def findings(facts: Mapping[str, NodeFacts], install: Install, new: Collection[str] = ()) -> Iterator[Finding]:
+    """Yield all findings about the corosync installation. The nodes in `new` have not run this cluster yet."""
     for node, node_facts in facts.items():
         if not is_installed(node_facts):
             yield _broken(node, node_facts) if node_facts.corosync.path else _missing(node, node_facts, install)
         else:
             yield from _present(node, node_facts)
+            yield from _without_service(node, node_facts, is_new=node in new)
         yield from _masked(node, node_facts)
         if install.pacemaker and not has_pacemaker(node_facts):
             yield _without_pacemaker(node, node_facts)
     yield from _versions(facts)
+    yield from _offered_versions(facts)
 
 
 def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
@@ -168,6 +184,25 @@ def _masked(node: str, facts: NodeFacts) -> Iterator[Finding]:
         )
 
 
+def _without_service(node: str, facts: NodeFacts, *, is_new: bool) -> Iterator[Finding]:
+    if facts.corosync.service.load != "not-found" or not facts.service_manager:
+        return
+    program = facts.corosync.path
+    manual = (
+        f"If {program} is left from an earlier build, remove it and its tools, so that corotui installs corosync. "
+        "Otherwise, install its service."
+    )
+    yield Finding(
+        Severity.ERROR if is_new else Severity.WARNING,  # a rollout could not start the node
+        SERVICE_MISSING,
+        f"corosync {facts.corosync.version} is installed on {node} as {program}, but has no service.",
+        node=node,
+        why=f"{facts.service_manager} cannot start corosync. The build may not include a service.",
+        remedies=(Remedy(f"give corosync a service on {node}", node, manual=manual),),
+        basis=SEEN,
+    )
+
+
 def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
     corosync = facts.corosync
     if corosync.release is not None and corosync.release < OLDEST_RELEASE:
@@ -176,15 +211,6 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
             "corosync-too-old",
             f"corosync {corosync.version} on {node} is too old. corotui requires 1.4 or later.",
             node=node,
-            basis=SEEN,
-        )
-    if corosync.service.load == "not-found" and facts.service_manager:
-        yield Finding(
-            Severity.WARNING,
-            "corosync-service-missing",
-            f"corosync is installed on {node} but has no service.",
-            node=node,
-            why=f"{facts.service_manager} cannot start corosync at boot. The build may not include a service.",
             basis=SEEN,
         )
     if corosync.crypto == ():  # `corosync -v` prints an empty list of crypto models
@@ -299,6 +325,33 @@ def _versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             Severity.WARNING,
             "corosync-versions-differ",
             f"The nodes have different versions of corosync ({listed}).",
+            basis=SEEN,
+        )
+
+
+def _offered_versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
+    """Yield an error for each node that would get another major version than all nodes that have corosync."""
+    installed = {node: own.corosync.release for node, own in facts.items() if own.corosync.release is not None}
+    for node, own in facts.items():
+        offered = next((check.corosync_version for check in own.package_checks or () if check.corosync_version), "")
+        release = version_or_none(offered.rpartition(":")[2].partition("-")[0])  # without epoch and revision
+        if node in installed or release is None or not installed:
+            continue
+        if any(other.major == release.major for other in installed.values()):
+            continue
+        version = next(iter(installed.values()))
+        others = format_list(list(installed), most=4)
+        manual = (
+            f'Build {version} from source in the Software step, or set method = "source" and version = "{version}" '
+            f"under [install] in cluster.toml. If corosync on {others} is only left from an earlier use, remove it."
+        )
+        yield Finding(
+            Severity.ERROR,
+            PACKAGE_DIFFERS,
+            f"{node} would get corosync {release} from its package, but corosync {version} is installed on {others}.",
+            node=node,
+            why="corosync 1, 2 and 3 use incompatible network protocols.",
+            remedies=(Remedy(f"give {node} the release of the other nodes", manual=manual),),
             basis=SEEN,
         )
 

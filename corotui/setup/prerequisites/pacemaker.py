@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.finding import OLD_RESOURCES, RELEASES_DIFFER, Finding, Remedy, Severity
@@ -69,11 +69,14 @@ def _set_aside(node: str, facts: NodeFacts) -> Remedy:
     return Remedy(title, node, manual=f"If you do not need those resources, run `{line}` on {node}.")
 
 
-def release_findings(facts: Mapping[str, NodeFacts], *, is_new: bool) -> Iterator[Finding]:
+def release_findings(
+    facts: Mapping[str, NodeFacts], *, is_new: bool, joining: Collection[str] = ()
+) -> Iterator[Finding]:
     """Yield a finding if the installed or offered releases have different feature sets.
 
     Such nodes form a cluster, because the oldest one becomes the DC. That hides the fault until it restarts. An
-    existing cluster only gets a warning, because a rolling upgrade passes through this state.
+    existing cluster only gets a warning, because a rolling upgrade passes through this state. An older node in
+    `joining` could not join that cluster at all.
     """
     releases = {node: release for node, own in facts.items() if (release := _release(own))}
     newest = max(releases.values(), default=())
@@ -87,11 +90,15 @@ def release_findings(facts: Mapping[str, NodeFacts], *, is_new: bool) -> Iterato
     verb = "have" if all("pacemaker" in facts[node].packages for node in releases) else "would have"
     names = format_list(older, most=MAX_NAMES)
     manual = f"Upgrade {names} to the system and the packages of the other nodes."
+    why = f"If Pacemaker restarts on {names}, a newer node becomes the DC. An older node can then not rejoin."
+    rejected = [node for node in older if node in joining]
+    if rejected:
+        why = f"A DC with a newer release does not let {format_list(rejected, most=MAX_NAMES)} join."
     yield Finding(
-        Severity.ERROR if is_new else Severity.WARNING,
+        Severity.ERROR if is_new or rejected else Severity.WARNING,
         RELEASES_DIFFER,
         f"The nodes {verb} different releases of Pacemaker: {'; '.join(listed)}.",
-        why=f"If Pacemaker restarts on {names}, a newer node becomes the DC. An older node can then not rejoin.",
+        why=why,
         remedies=(Remedy("give all nodes the same release of Pacemaker", manual=manual),),
         basis=SEEN,
     )

@@ -30,6 +30,7 @@ _NOT_TESTED = 75  # EX_TEMPFAIL
 _ENABLE = regex(f"corotui: enable ({REPOSITORY_ID})")
 _LOCKED = "corotui: locked "
 _OFFERED = regex(r"corotui: pacemaker (\S{1,100})")
+_OFFERED_COROSYNC = regex(r"corotui: corosync (\S{1,100})")
 _HELD = regex(r"corotui: held ([a-z0-9][a-z0-9.+:-]{0,100})")
 _MAX_REASON = 1500  # characters
 _DOWNLOAD_ADVICE = (
@@ -75,7 +76,11 @@ mkdir -p "$archives/partial" 2>&1 && chmod 755 "$archives" || exit {not_download
 set -- "$cache"/*.deb
 [ ! -e "$1" ] || {{ limit 30 ln -st "$archives" "$@" && [ -L "$archives/${{1##*/}}" ]; }} || exit {not_tested}
 get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
-offered() {{ output_of -v 30 apt-cache policy pacemaker | sed -n 's/^ *Candidate:/corotui: pacemaker/p'; exit 0; }}
+offered() {{
+    output_of -v 30 apt-cache policy corosync pacemaker |
+        sed -n '/^[a-z]*:$/h; /^ *Candidate:/{{ H; g; s/:.*Candidate://; s/^/corotui: /p; }}'
+    exit 0
+}}
 get -y --download-only install {words} >/dev/null && offered
 code=$?
 [ $code = 100 ] || no_answer $code
@@ -147,8 +152,13 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
     result = answer.output
     if result.ok:
         check = PackageCheck(use, subject, True, lock=_lock_in(result.text))
-        version = "".join(_noted(_OFFERED, result.text)[:1]) if use is PackageUse.CLUSTER else ""
-        return replace(check, disabled_repositories=_noted(_ENABLE, result.text), pacemaker_version=version)
+        check = replace(check, disabled_repositories=_noted(_ENABLE, result.text))
+        if use is not PackageUse.CLUSTER:
+            return check
+        check = replace(check, pacemaker_version="".join(_noted(_OFFERED, result.text)[:1]))
+        if "corosync" not in words.split():  # it will be built, or is installed
+            return check
+        return replace(check, corosync_version="".join(_noted(_OFFERED_COROSYNC, result.text)[:1]))
     printed = [line for line in lines_of(result.text) if not line.startswith("corotui: ")]
     if answer.gaps and not any(printed):
         return PackageCheck(use, subject, None, f"{answer.gaps[0].failure.full_clause}.")

@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from corotui.classes import dataclass
-from corotui.cluster.finding import NOT_ROOT, OUTPUT_TOO_LARGE, RUNNING_CLUSTER, SAMPLE_RUNNING, TOOL_HUNG, Finding
+from corotui.cluster.finding import (
+    NOT_ROOT,
+    OUTPUT_TOO_LARGE,
+    RUNNING_CLUSTER,
+    SAMPLE_RUNNING,
+    SERVICE_ALTERED,
+    TOOL_HUNG,
+    Finding,
+)
 from corotui.cluster.gaps import Topic
 from corotui.stack.facts.model import NodeFacts
 
@@ -80,6 +88,10 @@ _CLUSTER_CODES = {
 _SERVICE_CODES = {
     "service-manager-unknown": "unknown",
     "corosync-masked": "masked",
+    "pacemaker-masked": "masked",
+    SERVICE_ALTERED: "altered",
+    "corosync-options": "options",
+    "file-unusable": "bad file",
     "corosync-runs-twice": "runs twice",
     "log-directory-missing": "no log dir",
 }
@@ -92,7 +104,7 @@ _PACKAGE_CODES = {
 PACKAGES = "packages"
 PREREQUISITES = (
     Prerequisite("system", _system, _SYSTEM_CODES),
-    Prerequisite("root access", _root, {NOT_ROOT: "none"}),
+    Prerequisite("root access", _root, {NOT_ROOT: "none", "ssh-sessions": "limited"}),
     Prerequisite("no other cluster", _cluster, _CLUSTER_CODES),
     Prerequisite("service", _service, _SERVICE_CODES),
     Prerequisite(PACKAGES, _packages, _PACKAGE_CODES),

@@ -107,6 +107,19 @@ service_state() {
     done
 }
 
+# drop_ins [FILE...]: list the settings in the drop-ins of corosync's unit and in these files, one line for each file.
+# Print values only for limits and conditions, as others may contain secrets.
+drop_ins() {
+    local limits own file
+    limits='Assert|Binds|Capab|Cond|CPU|Inacc|IPAddr|Limit|Memory|Network|Private|Protect|ReadO|Requi|Restrict|Tasks|User'
+    own='corosync.service.d/*.conf'
+    for file in "$@" /etc/systemd/system/service.d/*.conf /etc/systemd/system*/$own /run/systemd/system*/$own; do
+        [ -f "$file" ] || continue
+        echo "$file: $(sed -En "s/^[[:space:]]*([A-Za-z]*)[[:space:]]*=[[:space:]]*/\1=/
+            /^[A-Z][A-Za-z]*=/{ /^($limits)/!s/=.*//; p; }" "$file" | paste -sd ' ')"
+    done
+}
+
 # processes: print "NAME PID STATE PARENT since=UNIX-TIME policy=NUMBER in=UNIT COMMAND" for each corosync and
 # pacemakerd daemon, and set `pacemaker_pids`. UNIT is set for a corosync in its own mount namespace, which belongs to a
 # container and does not read the node's files. STATE is the letter from proc(5), or F if the control group is frozen

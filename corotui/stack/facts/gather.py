@@ -25,6 +25,7 @@ from corotui.stack.facts.cloud import parse_cloud
 from corotui.stack.facts.daemons import DaemonProcess
 from corotui.stack.facts.model import Corosync, NodeFacts
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
+from corotui.stack.facts.startup import parse_startup
 
 _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosync-keygen", "corosync-objctl")
 
@@ -44,6 +45,8 @@ _TOPICS = {
     "signature-rule": Topic.PACKAGES,
     "version": Topic.VERSION,
     "service": Topic.SERVICE,
+    "drop-ins": Topic.SERVICE,
+    "startup": Topic.SERVICE,
     "processes": Topic.PROCESSES,
     "conf": Topic.CONF,
     "conf-file": Topic.CONF,
@@ -92,6 +95,7 @@ def parse_facts(
         node=node,
         taken_at=received,
         hostname=identity.get("hostname", ""),
+        boot_id=identity.get("boot", ""),
         fqdn=next(iter(re.findall(r"^fqdn (\S+)$", text("names"), re.MULTILINE)), ""),
         user=identity.get("user", ""),
         uid=int(uid) if re.fullmatch(r"[0-9]{1,10}", uid) else None,
@@ -104,6 +108,7 @@ def parse_facts(
         ),
         service_manager=daemons.service_manager(text("service")),
         corosync=_corosync(conf, texts, programs, running),
+        startup=parse_startup(text("drop-ins"), text("startup")),
         pacemaker_running=bool(daemons.processes(text("processes"), "pacemakerd")),
         pacemaker_enabled=daemons.pacemaker_enabled(text("service")),
         pacemaker_follows=daemons.pacemaker_follows(text("service")),

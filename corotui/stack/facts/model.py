@@ -30,6 +30,7 @@ from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.conf.version import Version, version_or_none
 from corotui.stack.facts.daemons import DaemonProcess, Service
 from corotui.stack.facts.pmxcfs import Pmxcfs
+from corotui.stack.facts.startup import Startup
 
 IpAddress = IPv4Address | IPv6Address
 IpNetwork = IPv4Network | IPv6Network
@@ -356,6 +357,8 @@ class PackageCheck:
     """The version of Pacemaker that apt would install, or ""."""
     held: tuple[str, ...] = ()
     """The packages in the error that apt may not change."""
+    corosync_version: str = ""
+    """The version of corosync that apt would install, or ""."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -440,6 +443,9 @@ class NodeFacts:
     """The setting that makes the package manager reject unsigned files, or ""."""
     package_checks: tuple[PackageCheck, ...] | None = None
     """Whether the node can install what it lacks. None until a separate, slower query has checked that."""
+    boot_id: str = ""
+    """The kernel's random ID of the present boot, or "" if unknown."""
+    startup: Startup = field(default_factory=Startup)
 
     def has_read(self, *topics: Topic) -> bool:
         """True if the facts of these topics are known, so that a thing that they lack does not exist."""

@@ -22,7 +22,8 @@ who() {
     printf 'user %s\nuid %s\neuid %s\n' "${SUDO_USER:-$user}" "${SUDO_UID:-$number}" "$number"
     read -r host </proc/sys/kernel/hostname
     read -r kernel </proc/sys/kernel/osrelease
-    printf 'hostname %s\nkernel %s\n' "$host" "$kernel"
+    read -r boot </proc/sys/kernel/random/boot_id
+    printf 'hostname %s\nkernel %s\nboot %s\n' "$host" "$kernel" "$boot"
 }
 
 release() {
@@ -74,6 +75,64 @@ sample() {
     [ -f "$ETC/corosync/corosync.conf" ] || return
     case $(head -c 20 "$ETC/corosync/corosync.conf") in "# Please read the "*) ;; *) return ;; esac
     accepting "1 127" limit 5 dpkg-query -W -f='${Conffiles}\n' corosync | sed -n 's#^ /etc/corosync/corosync.conf #packaged #p'
+}
+
+# An enabled sbd.service, for example, makes itself a requirement of corosync with such a link.
+unit_settings() {
+    unit=$ETC/systemd/system/corosync.service
+    if [ -L "$unit" ]; then drop_ins; else drop_ins "$unit"; fi
+    for link in "$unit".requires/*; do
+        [ ! -L "$link" ] || echo "$unit.requires: Requires=${link##*/}"
+    done
+}
+
+# What a start of corosync would use. A node that runs a cluster has shown that already.
+startup() {
+    first=
+    [ ! -f "$ETC/corosync/corosync.conf" ] || read -r first <"$ETC/corosync/corosync.conf"
+    case $first in "# Please read the "*) ;; *) [ -z "$corosync_pids" ] || return 0 ;; esac
+    [ ! "$ETC/systemd/system/pacemaker.service" -ef /dev/null ] || echo pacemaker-masked
+    for path in "$ETC/corosync" /var/lib/corosync; do
+        [ -d "$path" ] || ! { [ -e "$path" ] || [ -L "$path" ]; } || echo "wrong-type $path"
+    done
+    for path in "$ETC/corosync/corosync.conf" "$ETC/corosync/authkey"; do
+        if [ -f "$path" ]; then
+            # Root's access to a file fails only if the file is immutable or on a read-only mount.
+            [ -w "$path" ] || [ ! -O / ] || [ ! -w "$ETC/corosync" ] || echo "locked $path"
+        elif [ -e "$path" ]; then
+            echo "wrong-type $path"
+        fi
+    done
+    for path in "$ETC/default/corosync" "$ETC/sysconfig/corosync"; do
+        [ ! -f "$path" ] || while read -r line || [ -n "$line" ]; do
+            case ${line%%=*} in
+            COROSYNC_OPTIONS | COROSYNC_MAIN_CONFIG_FILE | COROSYNC_TOTEM_AUTHKEY_FILE) printf 'variable %s %s\n' "$path" "$line" ;;
+            esac
+        done <"$path"
+    done
+    # Only root can read sshd's configuration. A block that matches the client's address is not evaluated.
+    [ ! -O / ] || accepting "any 127" limit 3 sshd -T -C "user=${SUDO_USER:-root},host=localhost,addr=127.0.0.1" | grep '^maxsessions '
+    service_program
+}
+
+# Compare the daemon that the unit starts, and the tools beside it, with those that commands find.
+service_program() {
+    [ -d /run/systemd/system ] && have corosync || return 0
+    # Without a unit, old releases of systemd print an empty ExecStart, and new ones print none.
+    found=$(answer_of 5 systemctl show corosync -p Id -p ExecStart)
+    case $found in *" path=/"*) ;; *) return 0 ;; esac
+    program=${found##* path=}
+    program=${program%% *}
+    [ -x "$program" ] || { echo "missing $program" && return; }
+    case $program in */sbin/corosync | */bin/corosync) ;; *) return 0 ;; esac # an init script or a wrapper
+    found=${found##*"argv[]="}
+    found=${found%% ;*}
+    printf 'arguments %s\n' "${found#"${found%% *}"}"
+    for name in corosync corosync-cmapctl corosync-cfgtool corosync-quorumtool; do
+        own=${program%/*}/$name
+        path=$(command -v "$name") && [ -e "$own" ] && [ ! "$path" -ef "$own" ] && echo "shadowed $path $own"
+    done
+    return 0
 }
 
 addresses() {
@@ -395,6 +454,8 @@ section conf conf
 section conf-file file "$ETC/corosync/corosync.conf"
 section authkey authkey
 section sample sample
+section drop-ins unit_settings
+section startup startup
 section addresses addresses
 section links links
 section routes routes

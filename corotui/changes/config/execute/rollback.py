@@ -64,6 +64,7 @@ async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) 
     # Verify after the wait, because a daemon with another config_version exits only when it joins.
     remaining = await _verify_and_end(run, failures)
     result_text = f"{describe_rollback(remaining, reported)} {_describe_restored_cluster(ring, len(before))}"
+    result_text = f"{result_text} {_describe_installations(run)}".rstrip()
     undone = Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before))
     return with_device_problems(undone, await device_problems(run, ring, run.plan.current_conf)), remaining
 
@@ -77,13 +78,21 @@ ALL_RESTORED = "All nodes were restored to their previous state."
 async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> str:
     """Delete staged files and saved packages, end the run, and describe the result. Raises the errors in `failures`."""
     left = await unstage(run)
-    result = f"{UNCHANGED} {left}".rstrip()
+    installed = _describe_installations(run)
+    unchanged = f"{installed} Nothing else was changed." if installed else UNCHANGED
+    result = f"{unchanged} {left}".rstrip()
     await delete_saved_packages(run, run.plan.names)
     run.end(RunState.UNDONE)
     for error in failures.errors.values():
         error.changed = result
     failures.raise_all()
     return result
+
+
+def _describe_installations(run: RolloutRun) -> str:
+    """Return a sentence about the packages of new nodes, which no rollback removes, or ""."""
+    nodes = [setup.node for setup in run.plan.additions.setups if setup.installations]
+    return f"The packages that were installed on {format_list(nodes)} remain." if nodes else ""
 
 
 async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:

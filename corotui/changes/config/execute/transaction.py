@@ -218,7 +218,8 @@ async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
         # The node's problem already reports a stopped daemon. Only the reason for that would be new.
         is_known = finding.code == "daemon-stopped" and finding.node in (None, *failed.problems)
         if finding.code not in TRANSIENT_CODES and not is_known:
-            reasons.append(finding.what)
+            # A finding that is not certain has only the symptom in its first sentence.
+            reasons.append(finding.what if finding.certain else f"{finding.what} {finding.why}".strip())
     return replace(failed, what=" ".join((failed.what, *reasons[:3])))
 
 

@@ -157,7 +157,7 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
         evidence = (*suspects[:3], *traffic)
     else:
         local_cause = "No cause was found on the nodes."
-        why = f"The packets are probably dropped in the network, by {network_causes}."
+        why = f"The packets to UDP {port} are probably dropped in the network, by {network_causes}."
         if unread := [node.name for node in ends if not node.has_read(*_LOCAL_CAUSES)]:
             local_cause = f"A cause on {format_list(unread, most=4)} is not ruled out, because a check failed there."
             why = f"If the node is not the cause, the packets are dropped in the network, by {network_causes}."

@@ -413,15 +413,6 @@ test_conf() {
     esac
     test_config 10 /etc/corosync/corosync.conf "$how" corosync
 }
-# List the settings in drop-in files. Print values only for limits and conditions, as others may contain secrets.
-drop_ins() {
-    limits='Assert|Binds|Capab|Cond|CPU|Inacc|IPAddr|Limit|Memory|Network|Private|Protect|ReadO|Requi|Restrict|Tasks|User'
-    own='corosync.service.d/*.conf'
-    for file in /etc/systemd/system/service.d/*.conf /etc/systemd/system*/$own /run/systemd/system*/$own; do
-        [ -f "$file" ] || continue
-        echo "$file: $(sed -En "/^[A-Z][A-Za-z]*=/{ /^($limits)/!s/=.*//; p; }" "$file" | paste -sd ' ')"
-    done
-}
 # Print "UNIT SECONDS" for each unit that is still starting and that corosync's queued start is ordered after.
 awaited() {
     [ -z "$corosync_pids" ] && [ -d /run/systemd/system ] || return 0

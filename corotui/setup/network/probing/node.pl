@@ -273,8 +273,8 @@ while (1) {
     elsif ($word eq 'group') { $groups{$rest[0]} = [@rest[1, 2]] }
     elsif ($word eq 'peer') {
         $flows{"$rest[0] $rest[1]"} = {
-            path => $rest[0], who => $rest[1], address => $rest[2], size => $rest[3], found => !$rest[3],
-            round => [$rest[3]], queue => [($rest[3]) x 5], trips => [], seen => '', newest => -1, error => '', rejected_by => '', source => '',
+            path => $rest[0], who => $rest[1], address => $rest[2], port => $rest[3], size => $rest[4], found => !$rest[4],
+            round => [$rest[4]], queue => [($rest[4]) x 5], trips => [], seen => '', newest => -1, error => '', rejected_by => '', source => '',
             map { $_ => 0 } qw(sent arrived duplicates reordered largest at_end stamp stamp_at answered confirmed due),
         };
     }
@@ -287,7 +287,7 @@ for (keys %flows) {
     my $flow = $flows{$_};
     my $path = $flow->{path};
     if (!$sockets{$path}) { delete $flows{$_}; next }
-    $flow->{to} = place($flow->{address}, $owns{$path}[2]);
+    $flow->{to} = place($flow->{address}, $flow->{port});
     $flow->{sock} = $senders{$path};
     $flow->{head} = "corotui $settings{nonce} $owns{$path}[0] ";
 }

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from enum import StrEnum
 from itertools import count
 
 from corotui.classes import dataclass
+from corotui.cluster.gaps import Topic
 from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import DEFAULT_RELEASE, QNETD_PORT
 from corotui.conf.effects import new_ring_port
@@ -33,6 +34,24 @@ class ProbePath:
     ends: tuple[Endpoint, ...]
     """The nodes' endpoints on this link."""
     transport: LinkTransport = KNET
+    new_nodes: frozenset[str] = frozenset()
+    """The nodes that will join a running cluster. They listen on `port`, and only the members on `probed_port`.
+
+    Nothing is sent to a member's `port`. Its corosync would log the packets as foreign, and old releases can crash.
+    """
+
+    def port_of(self, node: str) -> int:
+        """Return the port on which a node listens during the probe."""
+        return self.port if node in self.new_nodes else self.probed_port
+
+    def source_port_of(self, node: str) -> int:
+        """Return the port from which a node sends, or 0 if the kernel chooses it.
+
+        A firewall need not be open for another port, so a node on such a port sends as leniently as knet.
+        """
+        if self.is_exact or node in self.new_nodes:
+            return self.transport.source_port(self.port)
+        return self.probed_port
 
     @property
     def is_exact(self) -> bool:
@@ -40,14 +59,20 @@ class ProbePath:
         return self.probed_port == self.port and self.transport.is_udp
 
     @property
-    def probed_transport(self) -> LinkTransport:
-        """How the probe sends. A firewall need not be open for another port, so that is probed as leniently as knet."""
-        return self.transport if self.is_exact else KNET
+    def uses_real_port(self) -> bool:
+        """True if each node that has yet to start listens as its corosync will, so that lost packets are a fault."""
+        return self.is_exact or bool(self.new_nodes)
+
+    @property
+    def probed_group(self) -> str:
+        """The multicast or broadcast address to which the probe also sends, or ""."""
+        return self.transport.group if self.is_exact else ""
 
     @property
     def identity(self) -> object:
         """A value that is equal for two paths if a probe of one also holds for the other."""
-        return self.link, self.port, self.transport, {end.node: (end.address, end.mtu, end.fault) for end in self.ends}
+        ends = {end.node: (end.address, end.mtu, end.fault) for end in self.ends}
+        return self.link, self.port, self.transport, self.new_nodes, ends
 
 
 class ProbeTool(StrEnum):
@@ -222,19 +247,42 @@ def configured_paths(
     )
 
 
-def on_free_ports(paths: Sequence[ProbePath], facts: Mapping[str, NodeFacts]) -> tuple[ProbePath, ...]:
-    """Return the probe paths, replacing each port that is in use with the next port that is free on all nodes."""
+def on_free_ports(
+    paths: Sequence[ProbePath], facts: Mapping[str, NodeFacts], new_nodes: Collection[str] = ()
+) -> tuple[ProbePath, ...]:
+    """Return the probe paths, replacing each port that is in use with the next port that is free on all nodes.
+
+    `new_nodes` will join a running cluster. They keep a link's port if it is free on all of them.
+    """
     addresses = {end.address for path in paths for end in path.ends}
+    taken = {name: _taken_ports(node, addresses) for name, node in facts.items()}
+    for name, node in facts.items():
+        if node.corosync.running and not node.corosync.sample and not node.has_read(Topic.PORTS):
+            taken[name].update(path.port for path in paths)  # corosync must never receive the probe's packets
+    taken_anywhere = set[int]().union(*taken.values())
+    first = max([path.port for path in paths], default=0) + 1
+    free = (port for port in count(first) if port not in taken_anywhere)
+    moved = []
+    for path in paths:
+        if path.port not in taken_anywhere:
+            moved.append(path)
+            continue
+        listening = frozenset(end.node for end in path.ends if end.node in new_nodes)
+        if not path.transport.is_udp or any(path.port in taken[name] for name in listening):
+            listening = frozenset()
+        moved.append(replace(path, probed_port=next(free), new_nodes=listening))
+    return tuple(moved)
+
+
+def _taken_ports(facts: NodeFacts, addresses: Collection[IpAddress]) -> set[int]:
     taken = set()
-    for node in facts.values():
-        for use in node.ports:
-            bound = parse_address(use.address)
-            # The package's default configuration holds the port only on 127.0.0.1.
-            is_elsewhere = bound is not None and bound.is_loopback and bound not in addresses
-            if use.protocol == "udp" and not is_elsewhere:
-                taken.add(use.port)
-    free = (port for port in count(max([path.port for path in paths], default=0) + 1) if port not in taken)
-    return tuple(replace(path, probed_port=next(free)) if path.port in taken else path for path in paths)
+    for use in facts.ports:
+        bound = parse_address(use.address)
+        # The package's default configuration holds the port only on 127.0.0.1.
+        is_elsewhere = bound is not None and bound.is_loopback and bound not in addresses
+        if use.protocol == "udp" and not is_elsewhere:
+            taken.add(use.port)
+    return taken
 
 
 def configured_qnetd(conf: ConfSummary) -> QnetdServer | None:

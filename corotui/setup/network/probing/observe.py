@@ -6,7 +6,7 @@ for that interpreter, also ending with "#end", followed by these lines:
     set NAME VALUE                     nonce, count (packets per peer), gap (seconds between packets), and the
                                        host and TCP port of the qnetd server (qnetd, qnetd-port)
     end PATH OWN ADDRESS PORT IFACE    the node's endpoint on a path; OWN is its index among the endpoints
-    peer PATH NUMBER ADDRESS SIZE      another endpoint; SIZE is the largest payload both MTUs allow, 0 if unknown
+    peer PATH NUMBER ADDRESS PORT SIZE another endpoint; SIZE is the largest payload both MTUs allow, 0 if unknown
     from PATH PORT                     send from this port instead of the listening port; 0 for any free port
     group PATH ADDRESS TTL             also send to this multicast or broadcast address, and listen on it
     bind                               the node replies "end PATH STATE" for each path, then "ready"
@@ -100,16 +100,14 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
         if own is None:
             continue
         end = path.ends[own]
-        yield f"end {number} {own} {end.address} {path.probed_port} {end.interface or '-'}"
-        transport = path.probed_transport
-        source_port = transport.source_port(path.probed_port)
-        if source_port != path.probed_port:
-            yield f"from {number} {source_port}"
-        if transport.group:
-            yield f"group {number} {transport.group} {transport.ttl}"
+        yield f"end {number} {own} {end.address} {path.port_of(node)} {end.interface or '-'}"
+        if path.source_port_of(node) != path.port_of(node):
+            yield f"from {number} {path.source_port_of(node)}"
+        if path.probed_group:
+            yield f"group {number} {path.probed_group} {path.transport.ttl}"
         for index, peer in enumerate(path.ends):
             if index != own:
-                yield f"peer {number} {index} {peer.address} {payload(end, peer)}"
+                yield f"peer {number} {index} {peer.address} {path.port_of(peer.node)} {payload(end, peer)}"
 
 
 def payload(one: Endpoint, other: Endpoint) -> int:
@@ -405,7 +403,7 @@ def _pair(path: ProbePath, number: int, one: int, other: int, results: dict[str,
         rejected_by=sent.rejected_by,
         source=received.source if received.source != str(sender.address) else "",
         ring_connected=_ring_connected(sender, receiver, results),
-        multicast=(number, one) in results[receiver.node].multicast if path.probed_transport.group else None,
+        multicast=(number, one) in results[receiver.node].multicast if path.probed_group else None,
     )
 
 

@@ -1,0 +1,101 @@
+"""What a start of corosync would really use on a node: the program, its options, the unit's settings and the files.
+
+The parser never raises. Unrecognized lines are ignored.
+"""
+
+from __future__ import annotations
+
+import re
+
+from corotui.classes import dataclass
+from corotui.cluster.text import lines_of, one_line, parse_int
+from corotui.patterns import regex
+
+_MAX_LINES = 100
+_NEXT_SETTING = regex(r" (?=[A-Z][A-Za-z]*(?:[= ]|$))")
+
+
+@dataclass(frozen=True, slots=True)
+class StartSetting:
+    """A setting that the node's administrator has made for the corosync service."""
+
+    source: str
+    """The file that contains the setting."""
+    name: str
+    value: str = ""
+    """Empty for the settings whose values could be secret."""
+
+
+@dataclass(frozen=True, slots=True)
+class ShadowedProgram:
+    """A program of corosync that is installed twice."""
+
+    in_path: str
+    """The copy that a command finds, and that corotui would query."""
+    of_service: str
+    """The copy that belongs to the daemon which the service starts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Startup:
+    """How the corosync service differs from a new installation. For a running cluster, only `unit_settings` is read."""
+
+    unit_settings: tuple[StartSetting, ...] = ()
+    """The settings in local unit files and drop-ins."""
+    variables: tuple[StartSetting, ...] = ()
+    """The variables in /etc/default/corosync or /etc/sysconfig/corosync that corosync or its unit reads."""
+    arguments: str = ""
+    """The arguments in the unit's ExecStart, with unexpanded variables."""
+    missing_program: str = ""
+    """The program in the unit's ExecStart, if it cannot be run."""
+    shadowed: tuple[ShadowedProgram, ...] = ()
+    wrong_types: tuple[str, ...] = ()
+    """The directories of corosync that are not directories, and its files that are not regular files."""
+    locked_files: tuple[str, ...] = ()
+    """The files of corosync that not even root can replace."""
+    is_pacemaker_masked: bool = False
+    ssh_sessions: int | None = None
+    """How many sessions sshd allows on one connection, or None if unknown."""
+
+
+def parse_startup(drop_ins: str, startup: str) -> Startup:
+    """Parse the sections `drop-ins` and `startup` of the facts script."""
+    values: dict[str, list[str]] = {}
+    for line in _lines(startup):
+        key, _, value = line.partition(" ")
+        values.setdefault(key, []).append(value)
+    shadowed = []
+    for value in values.get("shadowed", ()):
+        in_path, _, of_service = value.partition(" ")
+        shadowed.append(ShadowedProgram(in_path, of_service))
+    return Startup(
+        unit_settings=_unit_settings(drop_ins),
+        variables=tuple(map(_variable, values.get("variable", ()))),
+        arguments=" ".join(values.get("arguments", ())),
+        missing_program=" ".join(values.get("missing", ())),
+        shadowed=tuple(shadowed),
+        wrong_types=tuple(values.get("wrong-type", ())),
+        locked_files=tuple(values.get("locked", ())),
+        is_pacemaker_masked="pacemaker-masked" in values,
+        ssh_sessions=parse_int("".join(values.get("maxsessions", ())[:1])),
+    )
+
+
+def _lines(text: str) -> list[str]:
+    return [one_line(line, limit=2000).strip() for line in lines_of(text)[:_MAX_LINES]]
+
+
+def _unit_settings(text: str) -> tuple[StartSetting, ...]:
+    settings = []
+    for line in _lines(text):
+        source, _, listed = line.partition(": ")
+        for setting in filter(None, _NEXT_SETTING.split(listed)):
+            name, _, value = setting.partition("=")
+            settings.append(StartSetting(source, name, value))
+    return tuple(settings)
+
+
+def _variable(text: str) -> StartSetting:
+    source, _, assignment = text.partition(" ")
+    name, _, value = assignment.partition("=")
+    return StartSetting(source, name, re.sub("[\"']", "", value))
