@@ -109,7 +109,7 @@ def test_long_page_opens_in_pager_on_terminal(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_sigterm_ends_the_pager_and_restores_the_terminal(tmp_path: Path) -> None:
-    pager = f"echo $$ >{tmp_path}/pid; stty -echo; echo paging; exec sleep 60"
+    pager = f"echo $$ >{tmp_path}/pid; stty -echo <&1 && echo paging; exec sleep 60"
     with terminal("man", "index", controlling=False, MANPAGER=pager) as session:
         session.wait_for("paging")
         session.process.terminate()
