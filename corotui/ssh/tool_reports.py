@@ -44,6 +44,7 @@ _CALL = regex(
 )
 _REPORT = r"\n{} (?:call|failed (\S{{1,200}}) (\d{{1,3}}) (\S{{0,200}}))\n"
 _KINDS = {0: FailureKind.SILENT, TIMEOUT_EXIT_CODE: FailureKind.TIMED_OUT, 127: FailureKind.MISSING}
+_SIGKILL_EXIT_CODE = 137
 _MAX_FAILURES = 200
 _MAX_ERROR_LENGTH = 200
 
@@ -73,6 +74,8 @@ def parse_failures(stderr: bytes, sentinel: str, *, is_secret: bool) -> dict[str
         error = "" if is_secret else error_line(bounded_text(printed), tool)
         if kind is FailureKind.MISSING and error and "not found" not in error:  # the loader misses a library
             kind = FailureKind.FAILED
+        if exit_code == _SIGKILL_EXIT_CODE:  # what it has printed before is not the reason
+            error = "it was killed by SIGKILL, possibly for lack of memory"
         section = failures.setdefault(one_line(report[3], limit=60), {})
         section.setdefault(tool, ToolFailure(tool, kind, exit_code, error if kind is FailureKind.FAILED else ""))
         count += 1

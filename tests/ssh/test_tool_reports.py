@@ -56,6 +56,23 @@ async def test_failure_in_a_pipeline_makes_only_its_section_unread(install, kind
     assert gap.failure.error == ("no access" if kind is FailureKind.FAILED else "")
 
 
+async def test_tool_that_is_killed_before_its_limit_has_failed_and_is_not_hung(install):
+    install("probe", "sleep 600 &\nkill -s KILL $$")
+    sections, [gap] = await run("rules() { limit 600 probe | cat; }\nsection rules rules\n")
+    assert not sections["rules"].timed_out
+    assert (gap.failure.kind, gap.failure.exit_code) == (FailureKind.FAILED, 137)
+    assert "SIGKILL" in gap.failure.error
+
+
+@pytest.mark.slow  # needs busybox
+async def test_timeout_of_busybox_also_ends_the_children_of_a_tool(install, tmp_path):
+    (tmp_path / "timeout").symlink_to("/bin/busybox")
+    install("probe", "sleep 600\necho late")
+    sections, [gap] = await run("rules() { limit 1 probe | cat; }\nsection rules rules\nsection next echo 1\n")
+    assert (gap.failure.tool, gap.failure.kind) == ("probe", FailureKind.TIMED_OUT)
+    assert read_text(sections, "next") == "1"
+
+
 @pytest.mark.parametrize(("codes", "body"), [("3", "exit 3"), ("any", "exit 9"), ("127", None)])
 async def test_accepted_exit_code_is_an_answer(install, codes, body):
     if body:

@@ -11,30 +11,61 @@
 # stderr.
 #
 # GNU's timeout kills its process group and so ends with 137. That of uutils kills only the tool and returns 124, so the
-# group is killed here. Only a background job shows its ID, and such a job gets stdin only through another descriptor.
+# group is killed here. That of BusyBox creates no group, so setsid does. Only a background job shows its ID, and such a
+# job gets stdin only through another descriptor.
+#
+# A tool that something else has killed, such as the OOM killer, also ends with 137. Only the time tells that apart.
 limit() {
-    local errors
-    errors=2
+    local errors began launcher
+    errors=2 began= launcher=
     [ -z "${reports:-}" ] || ! [ /proc/self/fd/2 -ef /dev/null ] || errors=7
     ! is_broken "$2" || { report_broken "$2"; return 1; }
     tell_corotui call
     command -v "$2" >/dev/null 2>&1 || { report_exit "${tool_name:-$2}" 127; return 127; }
     if command -v timeout >/dev/null 2>&1; then
-        { timeout -s KILL "$@" <&6 6<&- 2>&"$errors" 3>&- 7>&- & } 6<&0
+        [ ! -r /proc/uptime ] || read -r began _ </proc/uptime || :
+        ! has_busybox_timeout || launcher="/bin/busybox setsid"
+        # shellcheck disable=SC2086
+        { $launcher timeout -s KILL "$@" <&6 6<&- 2>&"$errors" 3>&- 7>&- & } 6<&0
         wait "$!" && return
     else
         (shift && "$@" 2>&"$errors" 3>&- 7>&-) && return
     fi
     set -- "$?" "$@"
-    if [ "$1" = 124 ] && command -v timeout >/dev/null && ! timeout --version 2>&1 | grep -q GNU; then
-        kill -s KILL -- "-$!" 2>/dev/null || :
-    elif [ "$1" != 137 ]; then
-        report_exit "${tool_name:-$3}" "$1"
-        return "$1"
+    if was_killed "$1"; then
+        kill -s KILL -- "-$!" 2>/dev/null || : # the tool's children would keep its output open
+        if [ "$1" = 124 ] || ! is_within "$2" "$began"; then
+            printf '\n%s hung %s %s\n' "$mark" "${tool_name:-$3}" "$2" >&"${frames:-2}"
+            report_exit "${tool_name:-$3}" 124
+            return 124
+        fi
     fi
-    printf '\n%s hung %s %s\n' "$mark" "${tool_name:-$3}" "$2" >&"${frames:-2}"
-    report_exit "${tool_name:-$3}" 124
-    return 124
+    report_exit "${tool_name:-$3}" "$1"
+    return "$1"
+}
+
+# was_killed CODE: true if this exit code of `timeout` means that the tool has received SIGKILL.
+was_killed() {
+    command -v timeout >/dev/null 2>&1 || return 1
+    [ "$1" = 137 ] || { [ "$1" = 124 ] && ! timeout --version 2>&1 | grep -q GNU; }
+}
+
+# is_within SECONDS UPTIME: true if fewer seconds have passed since that value of /proc/uptime, with a margin of 0.1 s.
+# False if the time is unknown. The digit 1 keeps hundredths such as 08 from being read as octal.
+is_within() {
+    local now
+    [ -n "$2" ] && read -r now _ </proc/uptime || return 1
+    [ $((((${now%.*} - ${2%.*}) * 100 + 1${now#*.} - 1${2#*.} + 10) / 100)) -lt "${1%.*}" ]
+}
+
+# has_busybox_timeout: true if `timeout` is a link to BusyBox. It starts no process, because `limit` calls it each time.
+has_busybox_timeout() {
+    local IFS folder
+    IFS=:
+    for folder in $PATH; do
+        [ ! -x "$folder/timeout" ] || break
+    done
+    [ "$folder/timeout" -ef /bin/busybox ]
 }
 
 # answer_of SECONDS TOOL...: like `limit`, for a tool that always prints something. No output is a failure.

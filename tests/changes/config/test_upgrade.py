@@ -15,6 +15,7 @@ from corotui.changes.config.plan.recovery import plan_rollback
 from corotui.changes.config.plan.upgrade import choose_version, make_build_upgrade_plan, make_upgrade_plan
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.events import Event, Note
+from corotui.cluster.gaps import Topic
 from corotui.engine.predict.impact import Rollback
 from corotui.engine.predict.situation import take_situation
 from corotui.engine.status import RolloutStatus
@@ -84,10 +85,22 @@ async def test_older_version_in_repository_is_chosen_only_on_request(tools: Path
 
 
 @pytest.mark.parametrize("tool", ["dpkg-query", "apt-cache"])
-async def test_killed_package_tool_raises_timeout_with_its_name(tools: Path, tool: str) -> None:
-    (tools / tool).write_text("#!/bin/sh\nkill -9 $$\n")  # as `timeout -k` does
+async def test_hanging_package_tool_raises_timeout_with_its_name(tools: Path, tool: str) -> None:
+    machine = Machine("node", tools.parent)
+    (tools / "timeout").unlink(missing_ok=True)
+    machine.install("timeout", f'[ "$4" != {tool} ] || exit 124\n[ $# -gt 3 ] || exit 1\nshift 3\nexec "$@"')
     with pytest.raises(CommandTimeoutError, match=tool):
-        await QUERY_APT.run(Machine("node", tools.parent))
+        await QUERY_APT.run(machine)
+
+
+@pytest.mark.parametrize("tool", ["dpkg-query", "apt-cache"])
+async def test_killed_package_tool_is_no_answer(tools: Path, tool: str) -> None:
+    (tools / tool).write_text("#!/bin/sh\nkill -9 $$\n")
+    machine = Machine("node", tools.parent)
+    machine.install("apt-get", "echo apt 2.6.1")
+    result = await QUERY_APT.query(machine, Topic.PACKAGES)
+    with pytest.raises(WorkError, match=f"{tool} failed.*SIGKILL"):
+        result.required()
 
 
 UDPU = "error   [MAIN  ] Invalid transport type. Should be knet"

@@ -38,7 +38,7 @@ def test_section_is_not_blamed_if_a_tool_used_up_the_time() -> None:
 def test_script_waits_for_journalctl_once(tmp_path: Path, script: FramedScript, words: list[str]) -> None:
     """The stand-in for timeout(1) runs no tool."""
     tools = {
-        "timeout": f'[ "$4" = journalctl ] || exit 1\necho >>{tmp_path}/waits\nexit 137',
+        "timeout": f'[ "$4" = journalctl ] || exit 1\necho >>{tmp_path}/waits\nexit 124',
         "journalctl": "exit 1",
     }
     for name, text in tools.items():

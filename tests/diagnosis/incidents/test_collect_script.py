@@ -171,7 +171,7 @@ def collect_with_hanging(machine: Machine, tool: str) -> NodeEvents:
     """Collect with a tool that hangs. The stand-in for timeout(1) ends it immediately, and counts the waits."""
     scripts = {
         tool: 'echo unlimited >>"${0%/*}/waits"',
-        "timeout": f'shift 3\n[ "$1" = {tool} ] || exec "$@"\necho limited >>"${{0%/*}}/waits"\nexit 137',
+        "timeout": f'shift 3\n[ "$1" = {tool} ] || exec "$@"\necho limited >>"${{0%/*}}/waits"\nexit 124',
     }
     for name, text in scripts.items():
         (machine.root / name).write_text(f"#!/bin/sh\n{text}\n")

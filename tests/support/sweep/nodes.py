@@ -32,6 +32,8 @@ ln -s ../stand-in clock/date
 awk -v began="$2" -v now="$(date +%s.%N)" '{ printf "%.2f %s\\n", $1 - now + began, $2 }' /proc/uptime >uptime
 """
 _HOLD = 'mount -n --bind "$1/uptime" /proc/uptime; echo ready; read -r _'
+# A hang ends its timeout immediately, and /proc/uptime stands still. `limit` would take that for another SIGKILL.
+_TIME_IS_UP = (b'! is_within "$2" "$began"', b"true")
 # The outer timeout is the sweep's. The rest follows `wrapper_script` in ssh/commands.py.
 _ENTER = 'export SWEEP_ROOT=$$; exec /usr/bin/timeout -s KILL "$SWEEP_LIMIT" /bin/sh -c "$1"'
 
@@ -147,8 +149,9 @@ class SweptNode:
             "SWEEP_LIMIT": str(limit),
         }
         enter = ["/usr/bin/nsenter", "-t", str(self.holder), "-m", "-u", "-i", "-n", "-p", "-C", "--"]
-        words = [*enter, "/bin/sh", "-c", _ENTER, "sh", request.command]
-        done = subprocess.run(words, input=request.stdin, env=environment, capture_output=True, check=False)
+        words = [*enter, "/bin/sh", "-c", _ENTER, "sh", request.command.replace(*_TIME_IS_UP)]
+        script = request.stdin.replace(*_TIME_IS_UP)
+        done = subprocess.run(words, input=script, env=environment, capture_output=True, check=False)
         waited = sum(map(float, self.take_words(f"{run}.waits")))
         programs = frozenset(self.take_words(f"{run}.programs"))
         if done.returncode < 0:
