@@ -1,4 +1,4 @@
-"""The keys that lead from a new cluster with Pacemaker to an address that has moved."""
+"""The keys that lead from a new cluster with Pacemaker to an address that has moved and answers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from corotui.console.keys import KeyBinding
 from corotui.console.session import Session
 from corotui.console.widgets import FormFields
 from corotui.errors import RefusedError
-from corotui.workflow.first_service import ServiceStage, example_address, first_address, service_stage
+from corotui.workflow.first_service import ServiceStage, example_address, first_address, last_move, service_stage
 from corotui.workflow.state import Step
 
 _FIELD = "address"
@@ -37,8 +37,26 @@ def next_step_key(console: Session, now: float) -> KeyBinding | None:
             name = first_address(console.state, now)
             move = partial(start_action, console, MoveRequest(name))
             return KeyBinding("enter", f"move {name}", move, "move the address to another node", console.refusal())
+        case ServiceStage.NOT_REACHED:
+            about = "test whether the other nodes reach the address"
+            return KeyBinding("enter", "check again", partial(_start_check, console, now), about)
         case _:
             return None
+
+
+def start_due_check(console: Session, now: float) -> None:
+    """Test whether the other nodes reach the first address, once after each move."""
+    state = console.state
+    if console.readonly or service_stage(state, now) is not ServiceStage.CHECKING:
+        return
+    if state.address_check is None or state.address_check.move != last_move(state, now):
+        _start_check(console, now)
+
+
+def _start_check(console: Session, now: float) -> None:
+    move = last_move(console.state, now)
+    if move is not None:
+        console.background.start_watch("first-address", lambda: console.workflow.actions.check_address(move))
 
 
 def trial_keys(console: Session, now: float) -> tuple[KeyBinding, ...]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.actions.address_reach import check_reach
 from corotui.changes.actions.execute import action_intent, execute_action, resume_action
 from corotui.changes.actions.model import ActionPlan
 from corotui.changes.actions.planner import plan_action
@@ -33,6 +34,7 @@ from corotui.ssh.fanout import Shells
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
+from corotui.workflow.state import AddressCheck, AddressMove
 
 __all__ = [
     "ActionPlan",
@@ -76,6 +78,12 @@ class Actions(Operations):
             site = self.shells.site(await self.shells.open())
             work = execute_action(approved, site, partial(self.plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=[step.name for step in plan.steps])
+
+    async def check_address(self, move: AddressMove) -> None:
+        """Test whether the other nodes reach the first address, and store the result in `state.address_check`."""
+        self.store.update(address_check=AddressCheck(move))
+        reach = await check_reach(move.address, move.node, await self.shells.connected())
+        self.store.update(address_check=AddressCheck(move, reach))
 
     async def plan_recovery(self, change: Interrupted[ActionRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that finishes or reverts an interrupted action."""

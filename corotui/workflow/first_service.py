@@ -1,4 +1,4 @@
-"""What a new cluster with Pacemaker lacks until a floating address has moved. No I/O."""
+"""What a new cluster with Pacemaker lacks until a floating address has moved and answers. No I/O."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ from itertools import islice
 from corotui.cluster.finding import Severity
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.pacemaker_checks.codes import UNFENCEABLE
-from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
-from corotui.stack.pacemaker.agents import traits_of
+from corotui.stack.facts.model import IpAddress
+from corotui.stack.facts.subnets import subnets_of
+from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage
-from corotui.workflow.state import WorkflowState
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib
+from corotui.workflow.state import AddressMove, WorkflowState
 
 _NEW = 3600.0  # seconds after its start for which the first address is offered a move
+_SAME_START = 10.0  # seconds by which an event and Pacemaker's history can date one start differently
 _MAX_TRIES = 64
 
 
@@ -26,7 +28,11 @@ class ServiceStage(Enum):
     IN_CLOUD = auto()
     """It has no service, and its network does not let an address move."""
     NOT_MOVED = auto()
-    MOVED = auto()
+    CHECKING = auto()
+    """The address has moved. It is not known yet whether another node reaches it."""
+    NOT_REACHED = auto()
+    """The check has failed, or was not possible."""
+    REACHED = auto()
 
 
 def _pacemaker(state: WorkflowState) -> Pacemaker | None:
@@ -42,8 +48,7 @@ def service_stage(state: WorkflowState, now: float) -> ServiceStage | None:
     if pacemaker is None or not _is_calm(state):
         return None
     if first_address(state, now):
-        has_moved = any(event.kind is EventKind.RESOURCE_MOVED for event in state.ring_events)
-        return ServiceStage.MOVED if has_moved else ServiceStage.NOT_MOVED
+        return _address_stage(state, now)
     if pacemaker.service_resources:
         return None
     if pacemaker.fences and fencing_stage(state) is FencingStage.NO_DEVICES:
@@ -51,6 +56,16 @@ def service_stage(state: WorkflowState, now: float) -> ServiceStage | None:
     if any(facts.cloud is not None for facts in state.facts.values()):
         return ServiceStage.IN_CLOUD
     return ServiceStage.NO_ADDRESS
+
+
+def _address_stage(state: WorkflowState, now: float) -> ServiceStage:
+    move = last_move(state, now)
+    if move is None:
+        return ServiceStage.NOT_MOVED
+    check = state.address_check
+    if check is None or check.move != move or check.reach is None:
+        return ServiceStage.CHECKING
+    return ServiceStage.REACHED if check.reach.is_reached else ServiceStage.NOT_REACHED
 
 
 def _is_calm(state: WorkflowState) -> bool:
@@ -68,7 +83,38 @@ def first_address(state: WorkflowState, now: float) -> str:
     (resource,) = pacemaker.service_resources
     is_new = any(now - at < _NEW for at in resource.changes.values())
     is_started = resource.is_serving and not resource.is_clone
-    return resource.name if traits_of(resource.agent).is_address and is_started and is_new else ""
+    is_address = resource.agent == ADDRESS_AGENT and _address_of(state, resource.name) is not None
+    return resource.name if is_address and is_started and is_new else ""
+
+
+def _address_of(state: WorkflowState, name: str) -> IpAddress | None:
+    cib = monitored_cib(state)
+    return None if cib is None else cib.config(name).ip
+
+
+def last_move(state: WorkflowState, now: float) -> AddressMove | None:
+    """Return where the first address has moved to, or None if its last start was not a move."""
+    name = first_address(state, now)
+    pacemaker = _pacemaker(state)
+    address = _address_of(state, name)
+    moves = [event for event in state.ring_events if event.kind is EventKind.RESOURCE_MOVED]
+    times = [event.at for event in moves if event.fields.resource == name]
+    if pacemaker is None or address is None or not times:
+        return None
+    (resource,) = pacemaker.service_resources
+    node = resource.nodes[0]
+    if max(times) < resource.changes.get(node, 0.0) - _SAME_START:  # such as that of a deleted resource of this name
+        return None
+    return AddressMove(address, _own_name(state, node), max(times))
+
+
+def _own_name(state: WorkflowState, pacemaker_name: str) -> str:
+    """Return a node's name in cluster.toml. Pacemaker's name differs if the nodelist has only addresses."""
+    cib = monitored_cib(state)
+    for view in state.ring.nodes if state.ring else ():
+        if cib is not None and view.node_id is not None and cib.node_names.get(view.node_id) == pacemaker_name:
+            return view.name
+    return pacemaker_name
 
 
 def example_address(state: WorkflowState) -> IpAddress | None:
@@ -76,8 +122,9 @@ def example_address(state: WorkflowState) -> IpAddress | None:
     facts = state.facts.values()
     gateways = {route.gateway for node in facts for route in node.routes if route.gateway is not None}
     taken = gateways | {address.ip for node in facts for _, address in node.addresses()}
-    subnets = [link.network for link in state.known_links if link.usable and not link.is_tunnel]
-    subnets = [network for network in subnets if all(_is_in(node, network) for node in facts)]
+    shared = [{subnet.network for subnet in subnets_of(node.interfaces, node.routes)} for node in facts]
+    links = [link for link in state.known_links if link.usable and not link.is_tunnel]
+    subnets = [link.network for link in links if all(link.network in own for own in shared)]
     subnets.sort(key=lambda network: (not any(gateway in network for gateway in gateways), network.version))
     for network in subnets:
         offsets = range(min(200, network.num_addresses - 2), 0, -1)
@@ -85,7 +132,3 @@ def example_address(state: WorkflowState) -> IpAddress | None:
             if network[offset] not in taken:
                 return network[offset]
     return None
-
-
-def _is_in(facts: NodeFacts, network: IpNetwork) -> bool:
-    return any(address.network == network for _, address in facts.addresses())

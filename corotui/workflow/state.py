@@ -14,6 +14,7 @@ from corotui.cluster.model import InstallMethod
 from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
+    from corotui.changes.actions.address_reach import Reach
     from corotui.changes.config.members import MemberRecord, PendingChange
     from corotui.changes.config.model import Plan
     from corotui.changes.failover_test.record import FailoverRecord
@@ -30,7 +31,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.monitor.model import Ring, RingEvent
     from corotui.setup.network.model import LinkProposal
     from corotui.setup.network.probe_report import ProbeReport
-    from corotui.stack.facts.model import IpNetwork, NodeFacts
+    from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
     from corotui.stack.power.matrix import PowerMatrix
     from corotui.workflow.earlier_files import Files
 
@@ -257,6 +258,25 @@ class RebootStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class AddressMove:
+    """The last move of a new cluster's first address."""
+
+    address: IpAddress
+    node: str
+    """The node that should have the address now, by its name in cluster.toml."""
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
+class AddressCheck:
+    """A test of whether other nodes reach the first address after a move."""
+
+    move: AddressMove
+    reach: Reach | None = None
+    """The result, or None while the test is running."""
+
+
+@dataclass(frozen=True, slots=True)
 class PowerCheck:
     """The result of querying the fence devices."""
 
@@ -328,6 +348,7 @@ class WorkflowState:
     """The latest resilience review, or None if there has been none."""
     power: PowerCheck | None = None
     """The last result of querying the fence devices, or None if there has been none."""
+    address_check: AddressCheck | None = None
     doctor: tuple[Finding, ...] | None = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
     diagnosis: Diagnosis | None = None
@@ -613,6 +634,7 @@ class StateChanges(TypedDict, total=False):
     was_formed: bool
     review: Review | None
     power: PowerCheck | None
+    address_check: AddressCheck | None
     doctor: tuple[Finding, ...] | None
     diagnosis: Diagnosis | None
     was_fix_preparation: bool

@@ -3,25 +3,28 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address
 
 import pytest
 
-from corotui.changes.actions.address_check import refuse_taken, refuse_unsuitable
+from corotui.changes.actions.address_reach import Reach, ReachKind
 from corotui.changes.actions.record import ActionRecord, read_record
 from corotui.changes.actions.requests import AddressRequest, TrialRequest
 from corotui.errors import UsageError
-from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.health import HealthState, cluster_health
 from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.cib import Cib
-from corotui.workflow.first_service import ServiceStage, example_address, service_stage
+from corotui.stack.pacemaker.resource_config import ResourceConfig
+from corotui.workflow.first_service import ServiceStage, example_address, last_move, service_stage
+from corotui.workflow.state import AddressCheck
 from tests.support.overviews import DB, VIP, with_services
 from tests.support.states import NOW
 
 FENCED = Cib(version=(0, 1, 1))
 TRIAL = replace(FENCED, is_fencing_enabled=False)
 ADDRESS = replace(VIP, service="", changes={"node2": NOW - 5})
+WITH_ADDRESS = replace(TRIAL, resources={ADDRESS.name: ResourceConfig(parameters={"ip": "10.77.0.200"})})
 
 
 def test_cluster_without_a_fence_device_is_at_risk_and_needs_fencing_first():
@@ -37,45 +40,44 @@ def test_empty_cluster_gets_an_address_of_its_subnet():
     assert service_stage(with_services(DB, cib=TRIAL, fences=False), NOW) is None
 
 
+def with_address(*events, node="node2", cib=WITH_ADDRESS):
+    state = with_services(replace(ADDRESS, nodes=(node,)), cib=cib, fences=False)
+    return replace(state, ring_events=events)
+
+
+def moved(at=NOW, resource=ADDRESS.name):
+    return RingEvent(at, EventKind.RESOURCE_MOVED, fields=EventFields(resource=resource))
+
+
+def checked(state, kind):
+    return replace(state, address_check=AddressCheck(last_move(state, NOW), Reach(kind, "What.", "Advice.")))
+
+
 def test_move_is_offered_only_for_a_new_single_address_that_has_not_moved():
-    state = with_services(ADDRESS, cib=TRIAL, fences=False)
-    moved = replace(state, ring_events=(RingEvent(NOW, EventKind.RESOURCE_MOVED),))
-    assert (service_stage(state, NOW), service_stage(moved, NOW)) == (ServiceStage.NOT_MOVED, ServiceStage.MOVED)
-    assert service_stage(state, NOW + 7200) is None
-    assert service_stage(with_services(DB, ADDRESS, cib=TRIAL, fences=False), NOW) is None
+    assert service_stage(with_address(), NOW) is ServiceStage.NOT_MOVED
+    assert service_stage(with_address(moved(resource="ipmi")), NOW) is ServiceStage.NOT_MOVED
+    assert service_stage(with_address(moved(NOW - 60)), NOW) is ServiceStage.NOT_MOVED
+    assert service_stage(with_address(), NOW + 7200) is None
+    assert service_stage(with_services(DB, ADDRESS, cib=WITH_ADDRESS, fences=False), NOW) is None
 
 
-@pytest.mark.parametrize(
-    ("address", "code"),
-    [
-        ("10.0.0.50", None),
-        ("fd00::50", None),
-        ("10.0.0.2", "address-taken"),
-        ("10.0.0.0", "address-outside"),
-        ("10.0.0.255", "address-outside"),
-        ("10.9.0.50", "address-outside"),
-        ("127.0.0.5", "address-outside"),
-    ],
-)
-def test_address_needs_a_subnet_of_every_node(address, code):
-    own = {"a": ("10.0.0.1/24", "10.9.0.1/24", "fd00::1/64"), "b": ("10.0.0.2/24", "fd00::2/64")}
-    refusal = refuse_unsuitable(ip_address(address), {node: list(map(ip_interface, own[node])) for node in own})
-    assert (refusal and refusal.code) == code
+@pytest.mark.parametrize("kind", ReachKind)
+def test_set_up_is_complete_only_after_another_node_has_reached_the_address(kind):
+    state = with_address(moved())
+    assert service_stage(state, NOW) is ServiceStage.CHECKING
+    expected = ServiceStage.REACHED if kind is ReachKind.REACHED else ServiceStage.NOT_REACHED
+    assert service_stage(checked(state, kind), NOW) is expected
 
 
-@pytest.mark.parametrize(
-    ("entry", "code"),
-    [
-        ("10.0.0.50 dev eth0 FAILED", None),
-        ("10.0.0.50 dev eth0 lladdr 02:00:00:00:00:05 REACHABLE", "address-taken"),
-        ("10.0.0.50 dev eth0 lladdr 02:00:00:00:00:05 STALE", "address-taken"),
-        ("10.0.0.50 dev eth0 INCOMPLETE", "address-untested"),
-        ("", "address-untested"),
-    ],
-)
-def test_address_is_free_only_after_a_search_that_has_failed(entry, code):
-    refusal = refuse_taken(ip_address("10.0.0.50"), "a", entry)
-    assert (refusal and refusal.code) == code
+def test_result_does_not_count_for_another_move():
+    check = checked(with_address(moved()), ReachKind.REACHED).address_check
+    for state in (with_address(moved(), node="node1"), with_address(moved(), moved(NOW + 1))):
+        assert service_stage(replace(state, address_check=check), NOW) is ServiceStage.CHECKING
+
+
+def test_holder_has_its_name_of_cluster_toml():
+    cib = replace(WITH_ADDRESS, node_names={2: "db2.example.org"})
+    assert last_move(with_address(moved(), node="db2.example.org", cib=cib), NOW).node == "node2"
 
 
 @pytest.mark.parametrize("text", ["", "10.0.0.50/24", "db", "fe80::1%eth0", "10.0.0.50; reboot"])

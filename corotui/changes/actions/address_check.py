@@ -1,80 +1,105 @@
-"""Tests whether all nodes can hold a floating address, and whether another machine has it. Changes nothing."""
+"""Decides where a floating address fits, and tests whether another machine has it. Changes nothing."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
+from collections.abc import Mapping
+from functools import partial
+from ipaddress import ip_address
 
+from corotui.changes.actions.node_network import (
+    Neighbor,
+    NodeNetwork,
+    SearchResult,
+    protocol_of,
+    read_network,
+    search_neighbor,
+)
+from corotui.classes import dataclass
+from corotui.cluster.commands import command
 from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.text import one_line
 from corotui.engine.approve.refusal import Refusal
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import RemoteScript
+from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import IpAddress
-from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT
+from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT, ADDRESS_RESOURCE, FloatingAddress
 
-NodeAddresses = Mapping[str, Sequence[IPv4Interface | IPv6Interface]]
-
-_NO_AGENT = "no-agent"
-_ADDRESSES = RemoteScript(
-    f"""limit 10 crm_resource --show-metadata {ADDRESS_AGENT} >/dev/null 2>&1 || echo {_NO_AGENT}
-limit 5 ip -o address show up scope global
-""",
-    name="own-addresses",
-    reuse_shell=True,
-)
-# A firewall can drop a ping, but its machine still answers the kernel's search for a neighbor, which any packet starts.
-# The kernel probes an entry from earlier traffic after 5 s, and gives up 3 s later.
-_NEIGHBOR = RemoteScript(
-    """shift
-ping -c 1 -W 1 "$1" >/dev/null 2>&1 || bash -c 'echo >"/dev/udp/$0/9"' "$1" 2>/dev/null
-for _ in 1 2 3 4 5 6 7 8 9 10 11 12; do
-    entry=$(limit 3 ip neigh show to "$1" nud all) || exit
-    case $entry in *REACHABLE* | *PERMANENT* | *FAILED*) break ;; esac
-    sleep 1
+_NO_AGENT = "corotui-no-agent"
+# Each release of IPaddr2 reads the routes in its own way, so the installed agent is run. Its action validate-all does
+# the lookup of a start (findif), and changes nothing. It prints no result, and a result can be wrong, such as a
+# router's address for the interface. So the agent is sourced by its own interpreter, which then prints the variables.
+_LOOKUP = RemoteScript(
+    f"""for OCF_ROOT in /usr/lib/ocf /usr/local/lib/ocf; do
+    agent=$OCF_ROOT/resource.d/heartbeat/IPaddr2
+    [ ! -x "$agent" ] || break
 done
-echo "$entry"
+[ -x "$agent" ] || {{ echo {_NO_AGENT}; exit 0; }}
+read -r interpreter <"$agent"
+export OCF_ROOT OCF_RESOURCE_INSTANCE={ADDRESS_RESOURCE} HA_LOGFACILITY=none
+export OCF_RESKEY_ip="$2" OCF_RESKEY_nic="$3" OCF_RESKEY_cidr_netmask="$4"
+tool_name=IPaddr2
+# shellcheck disable=SC2086
+limit 15 ${{interpreter#??}} -c 'trap '\\''echo "corotui-found $? $NIC/$NETMASK"'\\'' EXIT; . "$0"' \\
+    "$agent" validate-all </dev/null
 """,
-    name="neighbor",
+    limit=64 << 10,
+    name="address-lookup",
     reuse_shell=True,
 )
-_INET = regex(r"\binet6? ([0-9a-f.:]+/[0-9]+)")
-_MAC = regex(r"\blladdr ([0-9a-f:]+)")
+_FOUND = regex(r"(?m)^corotui-found 0 (\S{1,60})/(\S{0,60})$")
+_REASON = regex(r"(?:ERROR: |ocf-exit-reason:)(.+)")
 _CHOOSE = "Choose another address."
 
 
-async def refuse_address(text: str, shells: Shells) -> Refusal | None:
-    """Return why the nodes cannot use an address, or None. Raises the errors of `Shell.run`."""
+@dataclass(frozen=True, slots=True)
+class Lookup:
+    """What IPaddr2 would use on a node."""
+
+    interface: str = ""
+    """The interface, or "" if the lookup has failed."""
+    prefix: str = ""
+    error: str = ""
+    """The agent's own words."""
+    has_agent: bool = True
+
+
+async def place_address(text: str, shells: Shells) -> FloatingAddress | Refusal:
+    """Return the parameters with which all nodes can start an address, or why they cannot use it.
+
+    Raises WorkError if a node's network cannot be read, and the errors of `Shell.run`.
+    """
     address = ip_address(text)
-    results = await on_nodes(shells, _ADDRESSES.run)
-    results.raise_first()
-    outputs = {node: result.expect().text for node, result in results.ok.items()}
-    if lacking := [node for node, output in outputs.items() if _NO_AGENT in output.split()]:
-        what = f"The agent {ADDRESS_AGENT} is not installed on {format_list(lacking, most=MAX_NAMES)}."
-        return Refusal("address-agent-missing", what, next_step="Install the package resource-agents there.")
-    own = {node: list(map(ip_interface, _INET.findall(output))) for node, output in outputs.items()}
-    if refusal := refuse_unsuitable(address, own):
+    networks = await on_nodes(shells, partial(read_network, address))
+    networks.raise_first()
+    if refusal := refuse_unsuitable(address, networks.ok):
         return refusal
-    node = next(iter(own))
-    entry = (await _NEIGHBOR.run(shells.shell(node), str(address))).expect().text
-    return refuse_taken(address, node, entry)
+    placed = agreed_parameters(address, networks.ok)
+    lookups = await on_nodes(shells, partial(look_up, placed))
+    lookups.raise_first()
+    if refusal := refuse_lookups(placed, networks.ok, lookups.ok):
+        return refusal
+    node, network = next(iter(networks.ok.items()))
+    neighbor = await search_neighbor(address, network.subnets_for(address)[0], shells.shell(node))
+    return refuse_taken(address, node, neighbor) or placed
 
 
-def refuse_unsuitable(address: IpAddress, own: NodeAddresses) -> Refusal | None:
+def refuse_unsuitable(address: IpAddress, networks: Mapping[str, NodeNetwork]) -> Refusal | None:
     """Return a refusal if a node has the address itself, or lacks a subnet for it."""
     outside = []
-    for node, interfaces in own.items():
-        if any(interface.ip == address for interface in interfaces):
+    for node, network in networks.items():
+        if network.has(address):
             return Refusal("address-taken", f"{address} is an address of {node}.", next_step=_CHOOSE)
-        networks = [interface.network for interface in interfaces if address in interface.network]
-        if any(address in (network.network_address, network.broadcast_address) for network in networks):
+        subnets = [subnet.network for subnet in network.subnets_for(address)]
+        if any(address in (subnet.network_address, subnet.broadcast_address) for subnet in subnets):
             what = f"{address} is the first or the last address of its subnet, which no machine can use."
             return Refusal("address-outside", what, next_step=_CHOOSE)
-        if not networks:
+        if not subnets:
             outside.append(node)
     if not outside:
         return None
-    shared = set.intersection(*({interface.network for interface in interfaces} for interfaces in own.values()))
+    shared = set.intersection(*({subnet.network for subnet in network.subnets} for network in networks.values()))
     next_step = "The nodes share no subnet, so an address cannot move between them."
     if shared:
         next_step = f"Choose an address in {' or '.join(sorted(map(str, shared))[:MAX_NAMES])}."
@@ -82,12 +107,66 @@ def refuse_unsuitable(address: IpAddress, own: NodeAddresses) -> Refusal | None:
     return Refusal("address-outside", what, next_step=next_step)
 
 
-def refuse_taken(address: IpAddress, node: str, entry: str) -> Refusal | None:
-    """Return a refusal unless a node's entry in `ip neigh` shows that no machine has answered."""
-    if "FAILED" in entry.split():
+def agreed_parameters(address: IpAddress, networks: Mapping[str, NodeNetwork]) -> FloatingAddress:
+    """Return the address with its interface and its prefix length, each only if it is the same on all nodes."""
+    subnets = [network.subnets_for(address)[0] for network in networks.values()]
+    interfaces = {subnet.interface for subnet in subnets}
+    prefixes = {str(subnet.network.prefixlen) for subnet in subnets}
+    nic = interfaces.pop() if len(interfaces) == 1 else ""
+    cidr_netmask = prefixes.pop() if len(prefixes) == 1 else ""
+    # With the last IPv6 address of a prefix, Linux deletes a route to that prefix, even a route that it has not
+    # added. A node with only a /128 would lose its subnet each time that the address leaves it.
+    noprefixroute = address.version == 6 and not all(subnet.has_address for subnet in subnets)
+    return FloatingAddress(str(address), nic, cidr_netmask, noprefixroute)
+
+
+async def look_up(placed: FloatingAddress, shell: Shell) -> Lookup:
+    """Run the lookup of the node's IPaddr2 with the parameters of the resource."""
+    result = await _LOOKUP.run(shell, placed.ip, placed.nic, placed.cidr_netmask)
+    if _NO_AGENT in result.text.split():
+        return Lookup(has_agent=False)
+    if found := _FOUND.search(result.text):
+        return Lookup(one_line(found[1], limit=60), one_line(found[2], limit=60))
+    reason = _REASON.search(result.error_text)
+    error = reason[1] if reason else result.error_text.strip().rpartition("\n")[2]
+    return Lookup(error=one_line(error, limit=200).rstrip(".") or f"exit code {result.exit_code}")
+
+
+def refuse_lookups(
+    placed: FloatingAddress, networks: Mapping[str, NodeNetwork], lookups: Mapping[str, Lookup]
+) -> Refusal | None:
+    """Return a refusal unless IPaddr2 has found a subnet of the address on every node."""
+    if lacking := [node for node, lookup in lookups.items() if not lookup.has_agent]:
+        what = f"The agent {ADDRESS_AGENT} is not installed on {format_list(lacking, most=MAX_NAMES)}."
+        return Refusal("address-agent-missing", what, next_step="Install the package resource-agents there.")
+    address = ip_address(placed.ip)
+    for node, lookup in lookups.items():
+        subnets = networks[node].subnets_for(address)
+        if any(lookup == Lookup(subnet.interface, str(subnet.network.prefixlen)) for subnet in subnets):
+            continue
+        what = f"IPaddr2 could not start {address} on {node} ({lookup.error})."
+        if not lookup.error:
+            what = f"On {node}, IPaddr2 would take {lookup.interface} for the interface and /{lookup.prefix} for the "
+            what += f"netmask, but {address} belongs to {subnets[0].network} on {subnets[0].interface}."
+        return Refusal("address-lookup-failed", what, next_step=_lookup_advice(placed, node))
+    return None
+
+
+def _lookup_advice(placed: FloatingAddress, node: str) -> str:
+    if placed.nic and placed.cidr_netmask:  # the routes do not matter then
+        return f"Repair the package resource-agents on {node}."
+    difference = "prefix length" if placed.nic else "interface name"
+    routes = command("ip", f"-{ip_address(placed.ip).version}", "route", "list", "match", placed.ip)
+    return f"Use the same {difference} on all nodes, or correct the routes that `{routes}` shows on {node}."
+
+
+def refuse_taken(address: IpAddress, node: str, neighbor: Neighbor) -> Refusal | None:
+    """Return a refusal unless a node has searched for the address, and no machine has answered."""
+    if neighbor.result is SearchResult.SILENT:
         return None
-    if mac := _MAC.search(entry):
-        what = f"Another machine has {address}. It answers {node} with the MAC address {mac[1]}."
+    if neighbor.mac:
+        what = f"Another machine has {address}. It answers {node} with the MAC address {neighbor.mac}."
         return Refusal("address-taken", what, next_step=_CHOOSE)
-    what = f"corotui could not test whether {address} is free, because {node} has not searched for it with ARP or NDP."
+    what = f"corotui could not test whether {address} is free, because {node} has not searched for it with "
+    what += f"{protocol_of(address)}."
     return Refusal("address-untested", what, next_step="Install ping, or choose an address in an Ethernet network.")

@@ -7,7 +7,7 @@ from corotui.changes.actions.requests import AddressRequest, TrialRequest
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.sample import Sample
 from corotui.stack.pacemaker.fence_edit import FenceEdit, is_id_in_use
-from corotui.stack.pacemaker.floating_address import ADDRESS_RESOURCE
+from corotui.stack.pacemaker.floating_address import ADDRESS_RESOURCE, FloatingAddress
 from corotui.stack.pacemaker.scenario import Scenario
 
 _NOT_NEW = "cluster-not-new"
@@ -46,6 +46,13 @@ def plan_address(request: AddressRequest, sample: Sample) -> ActionPlan:
         what = "Pacemaker would not start the address, because no fence device is configured."
         refusal = Refusal("node-unfenceable", what, next_step="Run `corotui fencing add`.")
         return ActionPlan(request, failed_checks=(refusal,))
-    what = f"Create the floating address {request.address}, which is free, as the resource {ADDRESS_RESOURCE}."
-    step = ActionStep(CHANGE, what, Scenario(adds_address=request.address))
+    step = address_step(FloatingAddress(request.address))
     return ActionPlan(request, (step,), f"Created {ADDRESS_RESOURCE} with the address {request.address}.")
+
+
+def address_step(address: FloatingAddress) -> ActionStep:
+    """Return the step that creates the resource with these parameters."""
+    prefix = f"/{address.cidr_netmask}" if address.cidr_netmask else ""
+    place = f" on {address.nic}" if address.nic else ""
+    what = f"Create the floating address {address.ip}{prefix}{place} as the resource {ADDRESS_RESOURCE}. It is free."
+    return ActionStep(CHANGE, what, Scenario(adds_address=address))

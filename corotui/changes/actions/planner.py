@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.changes.actions.address_check import refuse_address
-from corotui.changes.actions.first_service import plan_address, plan_trial
+from corotui.changes.actions.address_check import place_address
+from corotui.changes.actions.first_service import address_step, plan_address, plan_trial
 from corotui.changes.actions.model import RELEASE, ActionPlan, ActionStep
 from corotui.changes.actions.move import Move, best_target, refuse_service, refuse_target, refuse_unreached, return_risk
 from corotui.changes.actions.requests import (
@@ -91,9 +91,12 @@ async def plan_with(
     forecast = await forecaster(sample, partial(simulate, shell))
     if not forecast.plan.steps:
         return forecast.plan
-    address = forecast.plan.steps[0].scenario.adds_address
-    if address and (refusal := await refuse_address(address, shells)):
-        return ActionPlan(request, failed_checks=(refusal,))
+    if address := forecast.plan.steps[0].scenario.adds_address:
+        placed = await place_address(address.ip, shells)
+        if isinstance(placed, Refusal):
+            return ActionPlan(request, failed_checks=(placed,))
+        # The parameters do not change where Pacemaker starts the address, so the simulation stays valid.
+        forecast = replace(forecast, plan=replace(forecast.plan, steps=(address_step(placed),)))
     plan = with_impact(forecast, sample, predictor)
     inputs = situation.inputs
     return replace(plan, expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release))

@@ -14,7 +14,7 @@ from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
-from corotui.console.first_service import next_step_key, trial_keys
+from corotui.console.first_service import next_step_key, start_due_check, trial_keys
 from corotui.console.keys import KeyBinding, KeyScope, do_nothing
 from corotui.console.looking import focus_of_row, looking_keys, shell_key
 from corotui.console.new_line_watch import NewLineWatch
@@ -126,6 +126,7 @@ class OverviewPane(ClusterPane):
         causes = self._render_causes(ring, context, most)
         self._has_causes = bool(causes)
         self._has_problems = bool(causes or overview.troubles)
+        start_due_check(self.console, context.now)
         first_service = render_first_service(state, context, is_readonly=self.console.readonly)
         if not causes and service_stage(state, context.now) in (ServiceStage.NO_FENCING, ServiceStage.NO_ADDRESS):
             causes, first_service = first_service, []

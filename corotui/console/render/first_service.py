@@ -9,7 +9,7 @@ from corotui.workflow.state import WorkflowState
 
 
 def render_first_service(state: WorkflowState, context: RenderContext, *, is_readonly: bool) -> list[Row]:
-    """Return the next step of a cluster whose first address has not moved yet, and the warning of a trial."""
+    """Return the next step of a cluster whose first address is not tested yet, and the warning of a trial."""
     cib = monitored_cib(state)
     if cib is None:
         return []
@@ -24,6 +24,7 @@ def render_first_service(state: WorkflowState, context: RenderContext, *, is_rea
 def _render_step(state: WorkflowState, context: RenderContext) -> list[Row]:
     step = StyledLine(("Next step: ", "accent"))
     name = first_address(state, context.now)
+    reach = state.address_check.reach if state.address_check else None
     match service_stage(state, context.now):
         case ServiceStage.NO_FENCING:
             rows = context.text("press Enter to set up fencing.", first=step)
@@ -35,8 +36,13 @@ def _render_step(state: WorkflowState, context: RenderContext) -> list[Row]:
             return context.text("add a service. See `corotui man first-cluster`.", first=step)
         case ServiceStage.NOT_MOVED:
             return context.text(f"press Enter to move {name} to another node. That tests the set-up.", first=step)
-        case ServiceStage.MOVED:
-            rows = context.text(f"The set-up is complete: {name} has moved to another node.", first=mark("done"))
+        case ServiceStage.CHECKING:
+            return context.text(f"Checking whether the other nodes reach {name}.", first=mark("busy"))
+        case ServiceStage.NOT_REACHED if reach is not None:
+            rows = context.text(f"The set-up is not complete. {reach.what}", first=mark("needs"))
+            return rows + context.text(f"{reach.advice} Then press Enter to check again.", first="  ")
+        case ServiceStage.REACHED if reach is not None:
+            rows = context.text(f"The set-up is complete: {reach.what}", first=mark("done"))
             return rows + context.note("Add your services with pcs or crmsh. Press 5 to see what a failure would do.")
         case _:
             return []

@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import field
 from enum import IntEnum, StrEnum
+from ipaddress import IPv4Address, IPv6Address
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED
@@ -192,6 +193,11 @@ class ResourceConfig:
             if value and (value == address or (wanted is not None and parse_address(value) == wanted)):
                 return True
         return False
+
+    @property
+    def ip(self) -> IPv4Address | IPv6Address | None:
+        """The address of an IPaddr2 resource, or None."""
+        return parse_address(self.parameters.get("ip") or self.other_parameters.get("ip", ""))
 
     @property
     def unit(self) -> str:

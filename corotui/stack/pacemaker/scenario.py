@@ -18,7 +18,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_history import NodeAttribute, failed_resource
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.fence_edit import NO_FENCE_EDIT, FenceEdit, edit_fencing
-from corotui.stack.pacemaker.floating_address import address_primitive
+from corotui.stack.pacemaker.floating_address import FloatingAddress, address_primitive
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.moves import MoveConstraint
@@ -89,7 +89,7 @@ class Scenario:
     loses_attributes: tuple[NodeAttribute, ...] = ()
     gains_attributes: tuple[NodeAttribute, ...] = ()
     edits_fencing: FenceEdit = NO_FENCE_EDIT
-    adds_address: str = ""
+    adds_address: FloatingAddress | None = None
     """The IP address of a new cluster's first service."""
 
 
