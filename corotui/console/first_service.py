@@ -37,7 +37,7 @@ def next_step_key(console: Session, now: float) -> KeyBinding | None:
             name = first_address(console.state, now)
             move = partial(start_action, console, MoveRequest(name))
             return KeyBinding("enter", f"move {name}", move, "move the address to another node", console.refusal())
-        case ServiceStage.NOT_REACHED:
+        case ServiceStage.NOT_REACHED | ServiceStage.CHECKING:  # a running check is not started twice
             about = "test whether the other nodes reach the address"
             return KeyBinding("enter", "check again", partial(_start_check, console, now), about)
         case _:
