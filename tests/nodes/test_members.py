@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster
 from tests.support.nodes.cli_runner import (
     assert_nothing_to_apply,
@@ -16,6 +17,7 @@ from tests.support.nodes.cli_runner import (
     configured,
     corotui,
     document,
+    fingerprint,
     healthy,
     interrupt,
     numbers_in,
@@ -299,6 +301,44 @@ def test_member_add_joins_new_node_to_running_cluster(practice: PracticeCluster,
     watch.assert_kept()
     assert_membership(practice, ALL, 3)
     assert inside(practice, "node3", "systemctl is-enabled corosync") == "enabled"
+
+
+def test_new_node_with_a_blocked_port_is_refused_before_a_member_is_changed(
+    practice: PracticeCluster, tmp_path: Path
+) -> None:
+    cluster = configured(practice, tmp_path / "db")
+    host = inside(practice, "node3", "hostname -I").split()[0]
+    remove_from_files(cluster, "node3")
+    assert corotui("apply", cluster, "--yes").returncode == 0
+    before = fingerprint(practice)
+    practice_clusters.inject("security-group", "node3", name=practice.name)
+    try:
+        refused = corotui("member", "add", cluster, f"node3={host}", "--yes")
+    finally:
+        practice_clusters.heal(name=practice.name)
+    assert refused.returncode == 4, refused.stderr
+    assert "--allow-finding udp-blocked" in refused.stderr
+    assert fingerprint(practice) == before
+
+
+LEFTOVERS = r"""
+mkdir -p /etc/systemd/system/corosync.service.d
+printf '[Service]\n  IPAddressDeny = any\nEnvironment=TOKEN=5ecret\n' >/etc/systemd/system/corosync.service.d/old.conf
+echo 'COROSYNC_OPTIONS="-c /opt/old.conf"' >>/etc/default/corosync
+cp /usr/sbin/corosync-cmapctl /usr/local/sbin/
+rm -r /var/lib/corosync && ln -s /srv/not-mounted /var/lib/corosync
+echo 'MaxSessions 1' >/etc/ssh/sshd_config.d/00-hardening.conf
+"""
+
+
+def test_check_finds_what_an_earlier_use_has_left(practice_factory: PracticeFactory) -> None:
+    used = practice_factory(nodes=2, bare=False)
+    inside(used, "node2", LEFTOVERS)
+    checked = corotui("check", used.directory, "--json")
+    errors = {(item["code"], item["node"]) for item in document(checked)["findings"] if item["severity"] == "error"}
+    codes = ("corosync-service-altered", "corosync-options", "corosync-shadowed", "file-unusable", "ssh-sessions")
+    assert errors == {(code, "node2") for code in codes}
+    assert "5ecret" not in checked.stdout + corotui("facts", used.directory, "--json").stdout
 
 
 def test_link_removal_is_refused_while_remaining_link_is_down(

@@ -76,6 +76,11 @@ def test_members_send_to_the_real_port_and_get_no_packet_on_theirs(conf):
     assert peers["node3"] == [["10.77.0.1", "5406"], ["10.77.0.2", "5406"]]
 
 
+def test_no_packet_goes_to_an_address_that_the_new_node_lacks():
+    paths = paths_to_probe(growing(KNET.replace(b"10.77.0.3", b"10.77.0.99")))
+    assert not any("10.77.0.99" in line for line in settings("node1", paths, "n", None))
+
+
 def test_passed_probe_lets_the_rollout_begin_and_the_plan_lists_the_untested_direction():
     state = probed(growing())
     assert enter(state, Step.ROLLOUT) is NextActionKind.APPLY

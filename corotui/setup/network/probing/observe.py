@@ -106,7 +106,8 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
         if path.probed_group:
             yield f"group {number} {path.probed_group} {path.transport.ttl}"
         for index, peer in enumerate(path.ends):
-            if index != own:
+            # An address that its node lacks may belong to a stranger, who must not get the packets.
+            if index != own and peer.interface:
                 yield f"peer {number} {index} {peer.address} {path.port_of(peer.node)} {payload(end, peer)}"
 
 
