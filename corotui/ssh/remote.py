@@ -11,7 +11,7 @@ import asyncssh
 
 from corotui.cluster.phrasing import last_part
 from corotui.cluster.text import bounded_text, one_line
-from corotui.errors import UNRESPONSIVE_ADVICE, CorotuiError, NodeUnreachableError
+from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, NodeUnreachableError
 from corotui.ssh.batch import is_batched
 from corotui.ssh.commands import CommandRun, CommandShell, Process, describe_loss, paused, restart_clock
 from corotui.ssh.fanout import SharedAttempts, attempts
@@ -21,7 +21,6 @@ IDLE_SECONDS = 5.0
 """The number of seconds for which an unused root shell stays open for the next command."""
 _SESSIONS_END = 5.0  # seconds
 _WINDOW = 1 << 20  # bytes per command that a node may send before corotui reads them
-_NOEXEC_ADVICE = "If sudo on the node has the setting NOEXEC (see `sudo -l`), remove it: the shell cannot run programs."
 
 
 class RemoteShell(CommandShell):
@@ -89,7 +88,15 @@ class RemoteShell(CommandShell):
         return shell
 
     def _start_error(self, command: CommandRun) -> CorotuiError:
-        # Sudo is not the cause, because the shell already runs as root.
+        if isinstance(command.process, ReusedShellProcess) and command.process.was_denied:
+            return AuthenticationError(
+                f"the root shell of {self.user} is not allowed to run programs",
+                node=self.node,
+                stage="sudo",
+                next_step=f"`sudo -l` on the node probably shows NOEXEC. Add `Defaults:{self.user} !noexec` with "
+                "visudo, or log in as root.",
+            )
+        # Otherwise sudo is not the cause, because the shell already runs as root.
         if isinstance(command.process, ReusedShellProcess):
             output = one_line(last_part(bounded_text(bytes(command.startup_output)), 300))
             return NodeUnreachableError(
@@ -97,7 +104,7 @@ class RemoteShell(CommandShell):
                 node=self.node,
                 stage="run",
                 changed="The command was sent and may still run on the node.",
-                next_step=f"{UNRESPONSIVE_ADVICE} {_NOEXEC_ADVICE}",
+                next_step=UNRESPONSIVE_ADVICE,
             )
         return super()._start_error(command)
 

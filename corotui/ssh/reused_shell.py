@@ -24,6 +24,7 @@ from corotui.ssh.remote_script import new_sentinel
 SHELL_COMMAND = "exec sh -s"
 """The command that starts the reusable shell."""
 _CODE_DIGITS = 3
+_CANNOT_EXECUTE = 126  # the exit code of sh
 
 
 def fits_on_line(command: CommandRun, stdin: bytes) -> bool:
@@ -100,6 +101,14 @@ class ReusedShellProcess(Process):
     @property
     def _is_complete(self) -> bool:
         return self._out.exit_code is not None and self._err.exit_code is not None
+
+    @property
+    def was_denied(self) -> bool:
+        """True if the shell has exited because it may not execute programs."""
+        exited = self._shell.exited
+        if not exited.done() or exited.cancelled() or exited.exception():
+            return False
+        return exited.result() == _CANNOT_EXECUTE
 
     async def send(self, command: CommandRun, stdin: bytes) -> None:
         """Send the command together with its input. The shell does not run a partially received line."""

@@ -42,12 +42,16 @@ class Edit(Operations):
         self.saved.delete_facts(name)
         self.local.refresh()
 
-    def replace_node(self, name: str, node: Node) -> None:
-        """Replace a node in cluster.toml at the same position, and delete the facts gathered from the old node."""
-        self.directory.write_cluster(self.directory.read_cluster().with_replaced(name, node))
-        # The name may now refer to a different host, so the old facts are no longer valid.
-        self.saved.delete_facts(name)
-        self.store.update(nodes=tuple(status for status in self.state.nodes if status.name != name))
+    def replace_nodes(self, nodes: Mapping[str, Node]) -> None:
+        """Replace nodes in cluster.toml by their current names, in one write, and delete their facts."""
+        cluster = self.directory.read_cluster()
+        for name, node in nodes.items():
+            cluster = cluster.with_replaced(name, node)
+        self.directory.write_cluster(cluster)
+        # A name may now refer to a different host, so the old facts are no longer valid.
+        for name in nodes:
+            self.saved.delete_facts(name)
+        self.store.update(nodes=tuple(status for status in self.state.nodes if status.name not in nodes))
         self.local.refresh()
 
     def move_nodes(self, hosts: Mapping[str, str]) -> None:

@@ -51,6 +51,17 @@ def suggested_names(nodes: Sequence[Node], facts: Mapping[str, NodeFacts], clust
     return names
 
 
+def exchanged_hosts(nodes: Sequence[Node], facts: Mapping[str, NodeFacts]) -> dict[Node, Node]:
+    """Return the corrections for nodes whose hosts are mixed up: each gets the machine that has its name.
+
+    The result is empty unless the nodes have exactly the host names of each other's machines.
+    """
+    by_host_name = {comparable_name(facts[node.name].hostname): node for node in nodes if node.name in facts}
+    if len(by_host_name) != len(nodes) or by_host_name.keys() != {comparable_name(node.name) for node in nodes}:
+        return {}
+    return {node: replace(by_host_name[comparable_name(node.name)], name=node.name) for node in nodes}
+
+
 def with_ssh_changes(node: Node, before: Ssh, after: Ssh) -> Node:
     """Return a node with the settings that differ between `before` and `after`."""
     changes = {key: value for key, value in asdict(after).items() if value != getattr(before, key)}

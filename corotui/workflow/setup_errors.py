@@ -9,13 +9,13 @@ from corotui.cluster.finding import (
     HOST_FIREWALL,
     NAME_OF_OTHER_NODE,
     RUNNING_CLUSTER,
+    SERVICE_MISSING,
     SETUP_OBSTACLES,
     Finding,
     Severity,
 )
 from corotui.cluster.phrasing import format_list
 from corotui.engine.approve.refusal import Override, Refusal
-from corotui.setup.prerequisites.corosync import SERVICE_MISSING
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE, describe_enabling
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import step_status, untested_prerequisites

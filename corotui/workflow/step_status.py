@@ -8,6 +8,7 @@ from typing import NamedTuple
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.errors import AuthenticationError
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import ProgressKind, Step, StepState, StepStatus, WorkflowState
 
@@ -87,7 +88,8 @@ def _nodes(state: WorkflowState) -> _Result:
         return _Result(StepState.BUSY, "connecting")
     lost = [node.name for node in state.nodes if node.connection.is_down]
     if lost:
-        return _Result(StepState.FAILED, f"cannot reach {', '.join(lost)}")
+        has_answered = all(isinstance(node.failure, AuthenticationError) for node in state.nodes if node.name in lost)
+        return _Result(StepState.FAILED, f"{'no access to' if has_answered else 'cannot reach'} {', '.join(lost)}")
     if state.checking:
         return _Result(StepState.BUSY, "checking")
     if all(node.live for node in state.nodes):

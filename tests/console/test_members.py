@@ -88,7 +88,7 @@ async def test_host_field_accepts_name_and_user() -> None:
 async def test_edit_form_refuses_several_hosts() -> None:
     async with console(LISTED) as ui:
         await ui.press("e", *",h", "down", "ctrl+u", "enter")
-        assert "replace_node" not in ui.called
+        assert "replace_nodes" not in ui.called
         assert "propose_rename" not in ui.called
 
 

@@ -16,6 +16,7 @@ from corotui.ssh.prompts import UnknownKey
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console
+from tests.support.setup_states import evaluated, machines
 from tests.support.states import facts, workflow_state
 
 REFUSED = NodeUnreachableError("refused", node="n", stage="connect", next_step="Use --flag.", form_step="Check it.")
@@ -62,9 +63,21 @@ async def test_equal_host_names_prompt_for_distinct_names(tmp_path: Path) -> Non
         assert list(ui.app.screen.form.values.values()) == ["db-node2", "db-node3"]
         for digit in "13":  # the other machine's host name, then its node name
             await ui.press("end", "backspace", digit, "enter")
-            assert "replace_node" not in ui.called
+            assert "replace_nodes" not in ui.called
         await ui.press("end", "0", "enter")
         assert ui.workflow.state.node_names == ("db-node3", "db-node30")
+
+
+async def test_enter_exchanges_hosts_that_are_mixed_up() -> None:
+    state = machines(None, hostname="node2")
+    second = replace(state.nodes[1], facts=replace(state.nodes[1].facts, hostname="node3"))
+    state = evaluated(replace(state, step=Step.NODES, nodes=(state.nodes[0], second, state.nodes[2])))
+    one, two, three = (node.host for node in state.cluster.nodes)
+    async with console(state) as ui:
+        assert f"node2 at {three}" in ui.words
+        await ui.press("enter")
+        listed = [(node.name, node.host) for node in ui.workflow.state.cluster.nodes]
+        assert listed == [("node1", one), ("node2", three), ("node3", two)]
 
 
 async def test_failed_addition_to_a_running_cluster_reopens_the_form() -> None:

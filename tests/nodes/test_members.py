@@ -339,6 +339,9 @@ def test_check_finds_what_an_earlier_use_has_left(practice_factory: PracticeFact
     codes = ("corosync-service-altered", "corosync-options", "corosync-shadowed", "file-unusable", "ssh-sessions")
     assert errors == {(code, "node2") for code in codes}
     assert "5ecret" not in checked.stdout + corotui("facts", used.directory, "--json").stdout
+    inside(used, "node1", "echo 'Defaults noexec' >/etc/sudoers.d/zz-audit")
+    checked = corotui("check", used.directory)
+    assert "!noexec" in checked.stdout + checked.stderr
 
 
 def test_link_removal_is_refused_while_remaining_link_is_down(

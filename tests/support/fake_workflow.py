@@ -198,11 +198,11 @@ class FakeWorkflow(Workflow):
             )
         )
 
-    def replace_node(self, name: str, node: Node) -> None:
-        self._call("replace_node", name, node)
+    def replace_nodes(self, changes: Mapping[str, Node]) -> None:
+        self._call("replace_nodes", changes)
         cluster = self.state.cluster
-        nodes = tuple(node if other.name == name else other for other in cluster.nodes)
-        statuses = tuple(NodeStatus(node.name) if other.name == name else other for other in self.state.nodes)
+        nodes = tuple(changes.get(node.name, node) for node in cluster.nodes)
+        statuses = tuple(NodeStatus(changes[old.name].name) if old.name in changes else old for old in self.state.nodes)
         self.update(cluster=replace(cluster, nodes=nodes), nodes=statuses)
 
     def skip_nodes(self, names: Sequence[str]) -> None:

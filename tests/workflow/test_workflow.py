@@ -175,7 +175,7 @@ async def test_installation_shows_progress_for_each_node(directory: Directory) -
 async def test_replaced_node_keeps_its_position_and_its_facts_are_discarded(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
-    workflow.edit.replace_node("node2", Node("node2", "10.77.0.9"))
+    workflow.edit.replace_nodes({"node2": Node("node2", "10.77.0.9")})
     for state in (workflow.state, opened(directory).state):
         assert [node.name for node in state.nodes] == list(NAMES)
         assert [node.facts is not None for node in state.nodes] == [True, False, True]

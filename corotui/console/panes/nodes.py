@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Connection
-from corotui.cluster.finding import NOT_ROOT, RUNNING_CLUSTER
+from corotui.cluster.finding import NAME_OF_OTHER_NODE, NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import format_list
@@ -89,8 +89,23 @@ def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
             rows += context.text(finding.what, first=mark("error"))
         rows += context.note(mistaken[0].why, first="  ")
         text = "Select the node, and press e to correct its name or host, or x to leave it out."
+        if changes := _mixed_up_hosts(state):
+            pairs = format_list([f"{node.name} at {node.host}" for node in changes.values()], most=4)
+            text = f"The hosts seem to be mixed up. Press Enter to use {pairs}."
         rows += context.text(text, style="accent", first="  ")
     return [*rows, BLANK_ROW] if rows else []
+
+
+def _mixed_up_hosts(state: WorkflowState) -> Mapping[Node, Node]:
+    """Return the corrections if the nodes of a new cluster have been given each other's hosts."""
+    blockers = step_status(state, Step.NODES).blockers
+    misnamed = {finding.node for finding in blockers if finding.code == NAME_OF_OTHER_NODE}
+    if not misnamed or state.is_formed:
+        return {}
+
+    from corotui.workflow.new_nodes import exchanged_hosts
+
+    return exchanged_hosts([node for node in state.cluster.nodes if node.name in misnamed], state.facts)
 
 
 def _advice(status: NodeStatus) -> str:
@@ -179,6 +194,9 @@ class NodesPane(StepPane):
     def enter_key(self) -> KeyBinding:
         if not self.state.nodes:
             return KeyBinding("enter", "add nodes", self._add_node, disabled_reason=self.console.refusal())
+        if changes := _mixed_up_hosts(self.state):
+            exchange = partial(self._exchange_hosts, changes)
+            return KeyBinding("enter", "exchange hosts", exchange, disabled_reason=self.console.refusal())
         key = super().enter_key()
         if self.action().kind is NextActionKind.NEXT and not self.console.readonly and _is_draft_outdated(self.state):
             return replace(key, label="update corosync.conf")
@@ -315,14 +333,13 @@ class NodesPane(StepPane):
 
     def _replace_nodes(self, changes: Mapping[Node, Node], description: str) -> None:
         edit = self.workflow.edit
-        for old, new in changes.items():
-            edit.replace_node(old.name, new)
-
-        def undo() -> None:
-            for old, new in changes.items():
-                edit.replace_node(new.name, old)
-
+        edit.replace_nodes({old.name: new for old, new in changes.items()})
+        undo = partial(edit.replace_nodes, {new.name: old for old, new in changes.items()})
         self.console.push_undo(description, undo)
+
+    def _exchange_hosts(self, changes: Mapping[Node, Node]) -> None:
+        self._replace_nodes(changes, "the hosts were exchanged")
+        self.start(partial(self._continue, reconnects=True))
 
     def _save_changed(self, old: Node, new: Node, is_for_all: bool) -> None:
         from corotui.workflow.new_nodes import with_ssh_changes

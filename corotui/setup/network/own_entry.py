@@ -23,7 +23,10 @@ def own_entry_findings(
         matches, reason = _matching_names(node_facts, listed)
         if matches and node not in matches:
             other = matches[0]
-            manual = f"Give {other} another name (key e in the Nodes step), or correct the name on the machine."
+            manual = (
+                f"Check that the hosts of {node} and {other} are not mixed up. Otherwise give {other} another name "
+                "(key e in the Nodes step), or correct the name on the machine."
+            )
             yield Finding(
                 Severity.ERROR,
                 NAME_OF_OTHER_NODE,

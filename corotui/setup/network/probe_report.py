@@ -216,8 +216,15 @@ def remedies_for(cause: Cause, paths: Sequence[ProbePath], facts: Mapping[str, N
         case Symptom.INTERFACE_DOWN:
             yield from map(interface_remedy, own)
         case Symptom.NO_ROUTE | Symptom.SOURCE:
-            test = f"Run `ip route get {others[0].address}` on {cause.node} to see the route and source address."
-            yield Remedy(f"correct the routes of {cause.node}", manual=f"{test} A NAT rule may also change the source.")
+            affected = cause.region.cells({end.node for end in ends})
+            peer = next((end for end in others if (cause.node, end.node) in affected), others[0])
+            hint = f"Run `ip route get {peer.address}` on {cause.node} to see the route and source address."
+            if cause.symptom is Symptom.SOURCE:
+                hint += (
+                    f" If it does not show {cause.by}, a NAT rule changes the source. Look for snat or masquerade in "
+                    "`nft list ruleset` and `iptables-save -t nat`, and exclude the nodes from that rule."
+                )
+            yield Remedy(f"correct the routes of {cause.node}", manual=hint)
         case Symptom.MULTICAST:
             hint = (
                 "Set `transport` in corosync.conf to knet, or to udpu before corosync 3. Neither needs multicast. "

@@ -12,6 +12,7 @@ from corotui.cluster.finding import (
     COROSYNC_MISSING,
     PACKAGE_DIFFERS,
     SAMPLE_RUNNING,
+    SERVICE_MISSING,
     Evidence,
     Finding,
     Remedy,
@@ -33,7 +34,6 @@ from corotui.setup.prerequisites.packages import (
 from corotui.stack.facts.gather import PROXMOX, PROXMOX_HA
 from corotui.stack.facts.model import NodeFacts
 
-SERVICE_MISSING = "corosync-service-missing"
 OLDEST_RELEASE = Version(1, 4)
 """The oldest supported corosync release. Older series lack udpu (added in 1.3) and the tools that corotui uses."""
 

@@ -26,7 +26,7 @@ from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.model import Os
 from tests.support.rollout.fixtures import Machines, at
-from tests.support.rollout.plan_builder import FACTS, NAMES, codes, ring_conf, with_device
+from tests.support.rollout.plan_builder import FACTS, NAMES, addressed_facts, codes, ring_conf, with_device
 from tests.support.rollout.stack_machines import StackMachine
 
 pytestmark = pytest.mark.slow
@@ -76,9 +76,9 @@ class Growing:
         for machine in self.machines.values():
             machine.install("sbd", "echo 'UUID               : 1234'")
 
-    async def plan(self, conf: bytes = THREE) -> Plan:
+    async def plan(self, conf: bytes = THREE, facts=FACTS) -> Plan:
         cluster = Cluster("db", tuple(Node(name, name) for name in NAMES))
-        return await plan_rollout(Shells(self.machines), cluster, conf, FACTS)
+        return await plan_rollout(Shells(self.machines), cluster, conf, facts)
 
 
 @pytest.fixture
@@ -286,6 +286,14 @@ async def test_new_node_gets_fence_agent_and_password_scripts(
         "the password",
         0o700,
     )
+
+
+@pytest.mark.parametrize(("nic", "expected"), [("eth0", []), ("ens19", ["agents"])])
+async def test_interface_of_an_address_must_exist_on_new_node(cluster: Growing, nic: str, expected: list[str]) -> None:
+    pair = f'<instance_attributes><nvpair name="nic" value="{nic}"/></instance_attributes>'
+    agent = 'class="ocf" provider="heartbeat" type="IPaddr2"'
+    cluster.on_peers(CIB, cib(f'<primitive id="addr" {agent}>{pair}</primitive>'))
+    assert kinds(await cluster.plan(facts={name: addressed_facts(name) for name in NAMES})) == expected
 
 
 async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, monkeypatch: pytest.MonkeyPatch) -> None:

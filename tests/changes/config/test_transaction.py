@@ -121,6 +121,13 @@ async def test_conf_rejected_on_one_node_changes_no_node(machines: Machines) -> 
     assert machines.files() == before
 
 
+async def test_killed_test_is_not_blamed_on_the_conf(machines: Machines) -> None:
+    program = machines["node2"].root / "bin/corosync"
+    program.write_text(program.read_text().replace("key=$(sed", "kill -TERM $$\nkey=$(sed", 1))
+    with pytest.raises(RefusedError, match="was ended by signal 15"):
+        await machines.apply()
+
+
 async def test_file_that_changed_since_the_plan_is_not_overwritten(machines: Machines) -> None:
     plan = await machines.plan()
     (machines["node2"].etc / "corosync.conf").write_text("by somebody else\n")

@@ -34,6 +34,13 @@ def test_healthy_network_has_one_summary_per_link_and_no_faults() -> None:
     assert {finding.severity for finding in found.findings} == {Severity.OK}
 
 
+def test_wrong_source_address_is_traced_to_the_affected_peer_and_to_nat() -> None:
+    seen = simulate(3, [SimulatedFault(frozenset({1}), frozenset({3}), source="10.77.0.130")])
+    advice = only(report(seen).findings).remedies[0].manual
+    assert f"ip route get {seen.paths[0].ends[2].address}`" in advice
+    assert "masquerade" in advice
+
+
 def test_blocked_link_is_only_a_warning_if_another_link_works() -> None:
     alone = only(report(simulate(4, between({1, 2}, {3, 4}))).findings)
     assert (alone.severity, alone.code) == (Severity.ERROR, "udp-blocked")

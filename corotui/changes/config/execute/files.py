@@ -154,6 +154,13 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare:
         return f"corosync {node.version} cannot test a configuration"
     if code[1] == "0":
         return ""
+    if int(code[1]) > _SIGNALLED:
+        # The test has ended without a verdict, so the configuration is not to blame.
+        return RefusedError(
+            f"the test of the configuration (`corosync -t`) was ended by signal {int(code[1]) - _SIGNALLED}",
+            node=node.name,
+            next_step="Check the node's free memory and `journalctl -k`, and try again.",
+        )
     with_real_name = re.sub(rf"\.corotui-(new|test)-{run.file_id}", "", result.error_text)
     first_output, _, second_output = with_real_name.partition(f"{_AGAIN}\n")
     lines = causal_lines(lines_of(first_output)) or causal_lines(lines_of(second_output))
@@ -163,6 +170,7 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare:
     )
 
 
+_SIGNALLED = 128  # a shell reports a signal as this number plus that of the signal
 _TEST_LIMIT = 60
 """The timeout for `corosync -t`, in seconds.
 

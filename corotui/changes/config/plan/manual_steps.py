@@ -30,6 +30,7 @@ def find_manual_steps(node: Newcomer) -> Iterator[ManualStep]:
     yield from _quorum_device(node)
     yield from _pacemaker(node)
     yield from _agents(node)
+    yield from _interfaces(node)
     yield from _node_attributes(node)
     yield from _pacemaker_options(node)
     yield from _other_services(node)
@@ -161,6 +162,24 @@ def _agents(node: Newcomer) -> Iterator[ManualStep]:
         )
         refresh = command("crm_resource", "--refresh", "--node", node.name)
         yield _step(ManualStepKind.AGENTS, node, what, (node.name, refresh))
+
+
+def _interfaces(node: Newcomer) -> Iterator[ManualStep]:
+    """IPaddr2 reports a missing interface as "not configured", after which Pacemaker starts the address nowhere."""
+    cib = node.peers.stack.cib
+    if cib is None or not node.gets_pacemaker:
+        return
+    present = {interface.name for interface in node.peers.inputs.facts[node.name].interfaces}
+    for name, resource in cib.resources.items():
+        nic = resource.parameters.get("nic", "")
+        if resource.program == "IPaddr2" and nic and nic not in present:
+            what = (
+                f"The address {name} uses the interface {nic}, which {node.name} lacks. If it moves to {node.name}, it "
+                "stops on all nodes. Let the agent choose the interface. This restarts the address, and what depends "
+                "on it."
+            )
+            line = command("crm_resource", "--resource", name, "--delete-parameter", "nic")
+            yield _step(ManualStepKind.AGENTS, node, what, (node.peers.names[0], line))
 
 
 def _node_attributes(node: Newcomer) -> Iterator[ManualStep]:
