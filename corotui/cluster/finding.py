@@ -85,11 +85,15 @@ PACKAGE_DIFFERS = "corosync-package-differs"
 """Finding code for a node whose package of corosync could not communicate with that of the other nodes."""
 SERVICE_ALTERED = "corosync-service-altered"
 """Finding code for a new node whose corosync service has local settings with an unknown effect."""
+LIBRARY_SHADOWED = "library-shadowed"
+"""Finding code for a new node on which corosync would load a library that is not from its packages."""
 NAME_OF_OTHER_NODE = "name-of-other-node"
 """Finding code for a node that would take the entry of another node in the nodelist."""
 MACHINE_TWICE = "machine-twice"
 """Finding code for a node that is the same machine as another node."""
-SETUP_OBSTACLES = frozenset({OLD_RESOURCES, RELEASES_DIFFER, PACKAGE_DIFFERS, SERVICE_ALTERED, NAME_OF_OTHER_NODE})
+SETUP_OBSTACLES = frozenset(
+    {OLD_RESOURCES, RELEASES_DIFFER, PACKAGE_DIFFERS, SERVICE_ALTERED, LIBRARY_SHADOWED, NAME_OF_OTHER_NODE}
+)
 """These errors stop a set-up before it installs anything, unless the operator allows them."""
 RESTARTS = "restarts"
 """Finding code for a corosync that keeps restarting."""

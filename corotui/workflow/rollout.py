@@ -351,7 +351,7 @@ class Rollout(Operations):
             if outcome.status is RolloutStatus.DONE:
                 options = self.state.plan_options
                 kept = replace(DEFAULT_OPTIONS, keep_failed=options.keep_failed, pause_ha=options.pause_ha)
-                store.update(plan_options=kept)
+                store.update(plan_options=kept, diagnosis=None)  # it was about the cluster before this change
             return outcome
         except PlanChangedError:
             store.update(progress=None)  # no step has run

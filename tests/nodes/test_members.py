@@ -326,6 +326,7 @@ mkdir -p /etc/systemd/system/corosync.service.d
 printf '[Service]\n  IPAddressDeny = any\nEnvironment=TOKEN=5ecret\n' >/etc/systemd/system/corosync.service.d/old.conf
 echo 'COROSYNC_OPTIONS="-c /opt/old.conf"' >>/etc/default/corosync
 cp /usr/sbin/corosync-cmapctl /usr/local/sbin/
+cp -L /usr/lib/*/libknet.so.1 /usr/local/lib/ && ldconfig
 rm -r /var/lib/corosync && ln -s /srv/not-mounted /var/lib/corosync
 echo 'MaxSessions 1' >/etc/ssh/sshd_config.d/00-hardening.conf
 """
@@ -337,7 +338,7 @@ def test_check_finds_what_an_earlier_use_has_left(practice_factory: PracticeFact
     checked = corotui("check", used.directory, "--json")
     errors = {(item["code"], item["node"]) for item in document(checked)["findings"] if item["severity"] == "error"}
     codes = ("corosync-service-altered", "corosync-options", "corosync-shadowed", "file-unusable", "ssh-sessions")
-    assert errors == {(code, "node2") for code in codes}
+    assert errors == {(code, "node2") for code in (*codes, "library-shadowed")}
     assert "5ecret" not in checked.stdout + corotui("facts", used.directory, "--json").stdout
     inside(used, "node1", "echo 'Defaults noexec' >/etc/sudoers.d/zz-audit")
     checked = corotui("check", used.directory)

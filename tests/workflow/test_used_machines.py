@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.model import Install
-from corotui.stack.facts.model import Service
+from corotui.stack.facts.model import PackageCheck, PackageUse, Service
 from corotui.stack.facts.startup import parse_startup
 from corotui.workflow.setup_errors import setup_notes, setup_refusals
 from corotui.workflow.state import Step, StepState
@@ -42,6 +42,13 @@ def on_all(state, **changes):
         (used("", "locked /etc/corosync/corosync.conf"), Step.PREREQUISITES, "file-unusable"),
         (used("", "wrong-type /var/lib/corosync"), Step.PREREQUISITES, "file-unusable"),
         (used("", "shadowed /usr/local/sbin/corosync /usr/sbin/corosync"), Step.SOFTWARE, "corosync-shadowed"),
+        (used("", "pacemaker-remote"), Step.PREREQUISITES, "pacemaker-remote"),
+        (used("", "library libknet.so.1 /usr/local/lib/libknet.so.1"), Step.SOFTWARE, "library-shadowed"),
+        (
+            used(package_checks=(PackageCheck(PackageUse.CLUSTER, "Pacemaker", True, removed=("old",)),)),
+            Step.PREREQUISITES,
+            "package-removed",
+        ),
         (used("", "missing /opt/sbin/corosync"), Step.SOFTWARE, "corosync-shadowed"),
         (
             used(corosync=replace(facts("node3").corosync, service=Service("not-found"))),
@@ -63,6 +70,7 @@ def test_leftover_stops_the_setup_at_its_step(state, step, code):
         used("/etc/systemd/system/corosync.service: Requires=network-online.target EnvironmentFile ExecStart Type"),
         used("", f'{DEFAULTS} COROSYNC_OPTIONS="-t"\n{DEFAULTS} COROSYNC_OPTIONS=""\narguments -f $COROSYNC_OPTIONS'),
         used("", f"{DEFAULTS} COROSYNC_OPTIONS=-c /etc/corosync/corosync.conf\npacemaker-masked\nmaxsessions 10"),
+        used("", "library libknet.so.1 /usr/lib64/libknet.so.1\nlibrary libknet.so.1 /opt/lib/libknet.so.1"),
         used(f"{DROP_IN}: IPAddressDeny=any", corosync=corosync(KNET, running=0)),  # the doctor checks a member
     ],
 )

@@ -32,6 +32,7 @@ _LOCKED = "corotui: locked "
 _OFFERED = regex(r"corotui: pacemaker (\S{1,100})")
 _OFFERED_COROSYNC = regex(r"corotui: corosync (\S{1,100})")
 _HELD = regex(r"corotui: held ([a-z0-9][a-z0-9.+:-]{0,100})")
+_REMOVED = regex(r"corotui: removes ([a-z0-9][a-z0-9.+:-]{0,100})")
 _MAX_REASON = 1500  # characters
 _DOWNLOAD_ADVICE = (
     "If the error is about the network, check the node's route, DNS and repositories with `{update}` as root. A proxy "
@@ -77,6 +78,7 @@ set -- "$cache"/*.deb
 [ ! -e "$1" ] || {{ limit 30 ln -st "$archives" "$@" && [ -L "$archives/${{1##*/}}" ]; }} || exit {not_tested}
 get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
 offered() {{
+    get -s install {words} | sed -n 's/^Remv \\([^ ]*\\).*/corotui: removes \\1/p'
     output_of -v 30 apt-cache policy corosync pacemaker |
         sed -n '/^[a-z]*:$/h; /^ *Candidate:/{{ H; g; s/:.*Candidate://; s/^/corotui: /p; }}'
     exit 0
@@ -155,6 +157,7 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
         check = replace(check, disabled_repositories=_noted(_ENABLE, result.text))
         if use is not PackageUse.CLUSTER:
             return check
+        check = replace(check, removed=_noted(_REMOVED, result.text))
         check = replace(check, pacemaker_version="".join(_noted(_OFFERED, result.text)[:1]))
         if "corosync" not in words.split():  # it will be built, or is installed
             return check
@@ -230,12 +233,27 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
     )
 
 
+def _removal(node: str, check: PackageCheck) -> Finding:
+    manual = f"Find out whether {node} still needs that software. If not, uninstall it yourself."
+    return Finding(
+        Severity.ERROR,
+        "package-removed",
+        f"To install {check.subject} on {node}, apt would remove {format_list(check.removed, most=5)}.",
+        node=node,
+        why="The packages conflict. A removal also stops the package's services.",
+        remedies=(Remedy(f"resolve the conflict on {node}", node, manual=manual),),
+        basis=REPORTED,
+    )
+
+
 def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     """Yield a finding for each check that did not pass, and a note for each repository that will be enabled."""
     for node, node_facts in facts.items():
         for check in node_facts.package_checks or ():
             if not check.can_install:
                 yield unavailable(node_facts, check)
+            if check.removed:
+                yield _removal(node, check)
             if check.lock:
                 what = f"Another program is changing packages on {node}. The installation will wait for it."
                 yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock, basis=REPORTED)

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
-from corotui.cluster.finding import SERVICE_ALTERED, Finding, Remedy, Severity
+from corotui.cluster.finding import LIBRARY_SHADOWED, SERVICE_ALTERED, Finding, Remedy, Severity
 from corotui.cluster.model import Install
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
@@ -26,6 +26,7 @@ _HARMLESS = regex(
     "|ConditionKernelCommandLine=!nocluster|Requires=network-online.target"
 )
 """The unit settings that cannot prevent a start or cut the daemon off. ExecStart has checks of its own."""
+_PACKAGED_PROGRAM = "/usr/sbin/corosync"
 _CHANGE_SESSIONS = 2
 _CONSOLE_SESSIONS = 4
 """The console also has one session for the node's reports, and one for its log."""
@@ -43,7 +44,10 @@ def findings(facts: Mapping[str, NodeFacts], new: Collection[str], install: Inst
         yield from _altered_service(node, facts)
         yield from _options(node, own)
         yield from _programs(node, own.startup)
+        yield from _libraries(node, facts)
         yield from _files(node, own.startup)
+        if own.startup.is_remote_node:
+            yield _remote_node(node)
         if install.pacemaker and own.startup.is_pacemaker_masked:
             what = f"The Pacemaker service is masked on {node} and cannot be started."
             unmask = Remedy(f"unmask Pacemaker on {node}", node, ("systemctl unmask pacemaker.service",))
@@ -167,6 +171,41 @@ def _two_installations(node: str, in_path: Sequence[str], of_service: str) -> Fi
         node=node,
         why="corotui would test and query another program than the one that runs.",
         remedies=(Remedy(f"keep one corosync on {node}", node, manual=manual),),
+        basis=SEEN,
+    )
+
+
+def _libraries(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
+    """Libraries that all nodes have are probably intended, and a corosync that was built by hand needs its own."""
+    paths = facts[node].startup.local_libraries
+    if not paths or facts[node].corosync.path not in ("", _PACKAGED_PROGRAM):
+        return
+    is_intended = all(own.startup.local_libraries == paths for own in facts.values())
+    patterns = format_list([f"{path}*" for path in paths])
+    manual = f"If an earlier build has left them, remove the files {patterns} on {node}. Then run `ldconfig`."
+    yield Finding(
+        Severity.WARNING if is_intended else Severity.ERROR,
+        LIBRARY_SHADOWED,
+        f"On {node}, corosync would load {format_list(paths, most=2)} instead of the files of its packages.",
+        node=node,
+        why="A library of another release can keep corosync from starting, or from encrypting.",
+        remedies=(Remedy(f"remove the old libraries on {node}", node, manual=manual),),
+        basis=SEEN,
+    )
+
+
+def _remote_node(node: str) -> Finding:
+    manual = (
+        f"Remove {node} from the list of nodes. Or remove it from that cluster, and then run "
+        f"`systemctl disable --now pacemaker_remote` on {node} and uninstall Pacemaker Remote."
+    )
+    return Finding(
+        Severity.ERROR,
+        "pacemaker-remote",
+        f"Pacemaker Remote is running or enabled on {node}, so another cluster may run its services there.",
+        node=node,
+        why="A machine cannot be a remote node and a member. If the daemon stops, that cluster may fence the machine.",
+        remedies=(Remedy(f"leave {node} out", manual=manual),),
         basis=SEEN,
     )
 

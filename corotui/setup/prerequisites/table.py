@@ -77,6 +77,7 @@ def _ports(facts: NodeFacts) -> str | None:
 _SYSTEM_CODES = {TOOL_HUNG: "tool hung", OUTPUT_TOO_LARGE: "cut off", "selinux-enforcing": ""}
 _CLUSTER_CODES = {
     RUNNING_CLUSTER: "member",
+    "pacemaker-remote": "remote node",
     "other-cluster-conf": "stopped",
     SAMPLE_RUNNING: "",
     "corosync-running": "",
@@ -97,6 +98,7 @@ _SERVICE_CODES = {
 }
 _PACKAGE_CODES = {
     "package-unavailable": "failed",
+    "package-removed": "conflict",
     "package-lock-held": "locked",
     "signed-packages-only": "only signed",
     "repository-disabled": "",

@@ -359,6 +359,8 @@ class PackageCheck:
     """The packages in the error that apt may not change."""
     corosync_version: str = ""
     """The version of corosync that apt would install, or ""."""
+    removed: tuple[str, ...] = ()
+    """The installed packages that apt would remove, because they conflict with the new ones."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -92,6 +92,12 @@ startup() {
     [ ! -f "$ETC/corosync/corosync.conf" ] || read -r first <"$ETC/corosync/corosync.conf"
     case $first in "# Please read the "*) ;; *) [ -z "$corosync_pids" ] || return 0 ;; esac
     [ ! "$ETC/systemd/system/pacemaker.service" -ef /dev/null ] || echo pacemaker-masked
+    remote_node && echo pacemaker-remote
+    ! have ldconfig || limit 3 ldconfig -p | while read -r name path; do
+        case $name in
+        libknet.so.1 | libqb.so.100 | libcorosync_common.so.4 | libcmap.so.4 | libcpg.so.4) echo "library $name ${path##*=> }" ;;
+        esac
+    done
     for path in "$ETC/corosync" /var/lib/corosync; do
         [ -d "$path" ] || ! { [ -e "$path" ] || [ -L "$path" ]; } || echo "wrong-type $path"
     done
@@ -113,6 +119,17 @@ startup() {
     # Only root can read sshd's configuration. A block that matches the client's address is not evaluated.
     [ ! -O / ] || accepting "any 127" limit 3 sshd -T -C "user=${SUDO_USER:-root},host=localhost,addr=127.0.0.1" | grep '^maxsessions '
     service_program
+}
+
+# Succeed if Pacemaker Remote runs or starts at boot. The kernel shortens the name of its process.
+remote_node() {
+    [ ! -e "$ETC/systemd/system/multi-user.target.wants/pacemaker_remote.service" ] || return 0
+    for process in "$PROC"/[0-9]*; do
+        read -r name <"$process/comm" || continue
+        # A bundle runs the daemon in a container.
+        case $name in pacemaker[-_]remot) [ ! "$process/root/." -ef / ] || return 0 ;; esac
+    done 2>/dev/null
+    return 1
 }
 
 # Compare the daemon that the unit starts, and the tools beside it, with those that commands find.

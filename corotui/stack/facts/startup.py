@@ -49,11 +49,15 @@ class Startup:
     missing_program: str = ""
     """The program in the unit's ExecStart, if it cannot be run."""
     shadowed: tuple[ShadowedProgram, ...] = ()
+    local_libraries: tuple[str, ...] = ()
+    """The libraries of corosync that the loader would take from outside the distribution's directories."""
     wrong_types: tuple[str, ...] = ()
     """The directories of corosync that are not directories, and its files that are not regular files."""
     locked_files: tuple[str, ...] = ()
     """The files of corosync that not even root can replace."""
     is_pacemaker_masked: bool = False
+    is_remote_node: bool = False
+    """True if Pacemaker Remote is running or enabled."""
     ssh_sessions: int | None = None
     """How many sessions sshd allows on one connection, or None if unknown."""
 
@@ -74,15 +78,25 @@ def parse_startup(drop_ins: str, startup: str) -> Startup:
         arguments=" ".join(values.get("arguments", ())),
         missing_program=" ".join(values.get("missing", ())),
         shadowed=tuple(shadowed),
+        local_libraries=_local_libraries(values.get("library", [])),
         wrong_types=tuple(values.get("wrong-type", ())),
         locked_files=tuple(values.get("locked", ())),
         is_pacemaker_masked="pacemaker-masked" in values,
+        is_remote_node="pacemaker-remote" in values,
         ssh_sessions=parse_int("".join(values.get("maxsessions", ())[:1])),
     )
 
 
 def _lines(text: str) -> list[str]:
     return [one_line(line, limit=2000).strip() for line in lines_of(text)[:_MAX_LINES]]
+
+
+def _local_libraries(entries: list[str]) -> tuple[str, ...]:
+    loaded: dict[str, str] = {}
+    for entry in entries:
+        name, _, path = entry.partition(" ")
+        loaded.setdefault(name, path)  # the loader takes the first entry of its cache
+    return tuple(path for path in loaded.values() if not path.startswith(("/lib", "/usr/lib")))
 
 
 def _unit_settings(text: str) -> tuple[StartSetting, ...]:
