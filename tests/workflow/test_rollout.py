@@ -23,6 +23,7 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.diagnosis.doctor.examine import Examination
+from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import approve
 from corotui.engine.approve.overrides import Overrides
@@ -89,7 +90,9 @@ async def test_main_actions_lead_from_first_step_to_healthy_cluster(
         assert len(kinds) < 20
         kinds.append(action.kind)
         if action.kind is NextActionKind.APPLY:
+            workflow.update(diagnosis=Diagnosis(at=1.0, symptoms=frozenset()))
             assert (await workflow.rollout.execute(approve(workflow.state.plan))).healthy
+            assert workflow.state.diagnosis is None
             break
         await run_action(workflow, action)
     assert kinds == [
