@@ -368,7 +368,7 @@ def add_listed_node(
             if other.name == name:
                 what = f"The name {name}"
             elif taken:
-                what = f"The address {next(iter(taken))}"
+                what = f"The address {next(iter(taken))}, which {other.label} has,"
             else:
                 what = f"Node ID {nodeid}"
             raise edit_error(f"{what} is already in the nodelist", "Choose a different value.")

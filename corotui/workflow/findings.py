@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui.changes.config.model import Plan
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import (
+    CLONED_NODE,
     MACHINE_TWICE,
     NAME_OF_OTHER_NODE,
     NAMES_ALIKE,
@@ -38,7 +39,7 @@ from corotui.setup.prerequisites.table import PREREQUISITE_CODES
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import NodeFacts
 from corotui.workflow.draft_conf import is_draft_outdated, lists_other_machines
-from corotui.workflow.first_starts import new_nodes, unconfigured_nodes
+from corotui.workflow.first_starts import clone_findings, new_nodes, unconfigured_nodes
 from corotui.workflow.link_firewalls import network_test_findings
 from corotui.workflow.link_selection import chosen_link_findings, link_addresses, links_of_conf, old_release_findings
 from corotui.workflow.probe_paths import current_probe, paths_to_probe
@@ -61,6 +62,7 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
             "new_nodes": (),
         }
     of_other_clusters = list(other_clusters.findings(facts, state.cluster.name, conf, known_digests))
+    of_other_clusters += list(clone_findings(state, [finding.node or "" for finding in of_other_clusters]))
     unconfigured = unconfigured_nodes(state, [finding.node or "" for finding in of_other_clusters])
     links = propose_links(facts, state.chosen_links) if facts else ()
     conf_links = links_of_conf(conf, facts, links, release_for(facts, install))
@@ -102,7 +104,7 @@ def evaluate_state(state: WorkflowState, known_digests: Collection[str] = ()) ->
 def _step_of(finding: Finding) -> Step:
     """Return the step that handles a finding about a node."""
     # These need another login, name or node.
-    if finding.code in (NOT_ROOT, RUNNING_CLUSTER, MACHINE_TWICE, NAME_OF_OTHER_NODE):
+    if finding.code in (NOT_ROOT, RUNNING_CLUSTER, CLONED_NODE, MACHINE_TWICE, NAME_OF_OTHER_NODE):
         return Step.NODES
     return Step.PREREQUISITES if finding.code in PREREQUISITE_CODES else Step.SOFTWARE
 

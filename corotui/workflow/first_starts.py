@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import CLONED_NODE, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
-from corotui.conf.document import parse
+from corotui.conf.document import conf_nodes, parse
 from corotui.setup.prerequisites.corosync import has_cluster_conf
 from corotui.workflow.draft_conf import listed_machines
 from corotui.workflow.state import WorkflowState
@@ -35,6 +37,35 @@ def _is_left_out(state: WorkflowState, name: str, foreign: Collection[str]) -> b
             # An entry that matches no machine may be this node, with the address that it had before.
             return bool(listed) and None not in listed and name not in listed
     return False
+
+
+def clone_findings(state: WorkflowState, foreign: Collection[str]) -> Iterator[Finding]:
+    """Yield an error for each node that runs this cluster's corosync.conf, although the file does not list it."""
+    added = () if state.member_edit is None else state.member_edit.added
+    for name, facts in state.facts.items():
+        if name in foreign or not (facts.corosync.running and has_cluster_conf(facts)):
+            continue
+        document = parse((facts.corosync.conf or "").encode("latin-1", "replace"))
+        listed = listed_machines(state, document)
+        if not listed or name in listed or not facts.has_read(Topic.ADDRESSES):
+            continue
+        # A member may have lost its address. Its entry then has its name, or matches no machine.
+        may_be_member = None in listed or any(entry.name == name for entry in conf_nodes(document))
+        if may_be_member and name not in added:
+            continue
+        manual = (
+            f"On {name}, run `systemctl stop pacemaker; systemctl disable --now corosync`. If it has the host name of "
+            "a member, change that too."
+        )
+        yield Finding(
+            Severity.ERROR,
+            CLONED_NODE,
+            f"{name} runs corosync with a copy of this cluster's corosync.conf, which does not list it.",
+            node=name,
+            why="It is probably a clone of a member, and uses that member's node ID.",
+            remedies=(Remedy(f"stop corosync on {name}", manual=manual),),
+            basis=SEEN,
+        )
 
 
 def new_nodes(state: WorkflowState, unconfigured: Collection[str]) -> tuple[str, ...]:

@@ -41,6 +41,7 @@ from corotui.errors import UsageError
 from corotui.monitor.changes.outside import CHANGED_ON_NODES
 from corotui.setup.network.model import LinkProposal
 from corotui.setup.network.shared_interfaces import shared_interface_findings
+from corotui.setup.prerequisites.identity import twin_of
 from corotui.setup.source.installation import baseline_store_of
 from corotui.stack.facts.model import IpNetwork, NodeFacts
 from corotui.workflow.earlier_files import read_files, write_files
@@ -195,6 +196,7 @@ class Members(Operations):
                     document = remove_member(document, old_addresses).document
                 for node, entry in zip(nodes, entries, strict=True):
                     nodeid = free_nodeid(document, node, MemberRegistry(self.directory).records())
+                    self._refuse_twin(node)
                     addresses = entry.addresses or self._link_addresses(node.name)
                     if has_member_sections:
                         result = add_member(document, addresses)
@@ -312,6 +314,15 @@ class Members(Operations):
             if finding not in known:
                 self.store.report(Note(text=f"Warning: {finding.what} {finding.why}"))
 
+    def _refuse_twin(self, node: Node) -> None:
+        """Raise UsageError if the host of a new node leads to a machine that is already listed."""
+        facts = self.state.facts
+        if node.name in facts and (twin := twin_of(node.name, facts)):
+            raise UsageError(
+                f"{node.host} is the same machine as {twin}.",
+                next_step="Check the address of the new machine, and try again.",
+            )
+
     def _link_addresses(self, name: str) -> tuple[str, ...]:
         """Return a new node's address in each link's network. Raises UsageError if an address is missing."""
         if name not in self.state.facts:
@@ -325,6 +336,13 @@ class Members(Operations):
                     changed="",
                     next_step="Give the node an address in that network, or use --address for each link, link 0 first.",
                 )
+            for other, facts in self.state.facts.items():
+                if other != name and address_on_link(facts, link) == own:
+                    raise UsageError(
+                        f"{name} and {other} both have the address {own}, in the network of link {number}.",
+                        next_step=f"Give {name} an address of its own immediately, because it can take the packets "
+                        f"for {other}. Then add it again.",
+                    )
             addresses.append(str(own))
         return tuple(addresses)
 

@@ -12,6 +12,8 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal, RunState
+from corotui.monitor.events.event import RingEvent
+from corotui.monitor.events.kinds import EventKind, Wording
 from corotui.monitor.history.legacy import legacy_event
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
@@ -21,7 +23,8 @@ from tests.support.open_console import console
 from tests.support.states import NAMES, NOW
 
 CONTEXT = RenderContext(76, NOW)
-RESTART = Run("Restart corosync on 3 nodes", "root@bastion", NOW - 60, NOW - 25)
+RESTART_WORDS = Wording("Restart corosync on 3 nodes", "by root@bastion")
+RESTART = Run(RingEvent(NOW - 60, EventKind.OPERATION, stored_wording=RESTART_WORDS), NOW - 60, NOW - 25)
 LEFT = legacy_event(NOW - 50, "node1 left", Severity.WARNING, "node1", "2 members, quorum kept")
 BEFORE = legacy_event(NOW - 300, "node2 lost", Severity.WARNING, "node2")
 AFTER = legacy_event(NOW - 5, "node3 lost", Severity.WARNING, "node3")

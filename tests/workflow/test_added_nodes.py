@@ -58,7 +58,17 @@ def test_proposed_copy_of_a_member_is_new_although_it_runs():
     state = growing(corosync=corosync(conf_of("db", 1, 2)), hostname="node2")
     state = evaluated(replace(state, member_edit=MemberEdit("Addition", b"", KNET, (b"", None), added=("node3",))))
     assert state.new_nodes == ("node3",)
-    assert blockers(state, Step.NODES) == {("name-of-other-node", "node3")}
+    assert blockers(state, Step.NODES) == {("name-of-other-node", "node3"), ("cloned-node", "node3")}
+
+
+def test_running_clone_with_a_name_of_its_own_is_refused():
+    state = growing(corosync=corosync(conf_of("db", 1, 2)))
+    assert [refusal.code for refusal in setup_refusals(state)] == ["cloned-node"]
+
+
+def test_member_that_has_lost_its_address_is_no_clone():
+    moved = KNET.replace(b"10.77.0.3", b"10.77.0.99")
+    assert not blockers(growing(moved, members={"corosync": corosync(moved)}, corosync=corosync(moved)), Step.NODES)
 
 
 def test_rollout_waits_for_the_probe_of_a_new_node():

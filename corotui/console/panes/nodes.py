@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.cluster.events import Connection
-from corotui.cluster.finding import NAME_OF_OTHER_NODE, NOT_ROOT, RUNNING_CLUSTER
+from corotui.cluster.finding import CLONED_NODE, NAME_OF_OTHER_NODE, NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import format_list
@@ -84,11 +84,17 @@ def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
             "list. Press I only to take the node away from that cluster."
         )
         rows += context.text(text, style="accent", first="  ")
-    if mistaken := [finding for finding in blockers if finding.code not in (NOT_ROOT, RUNNING_CLUSTER)]:
+    if clones := [finding for finding in blockers if finding.code == CLONED_NODE]:
+        for finding in clones:
+            rows += context.text(finding.what, finding.why, first=mark("error"))
+            rows += context.text(finding.remedies[0].manual, style="accent", first="  ")
+    elif mistaken := [finding for finding in blockers if finding.code not in (NOT_ROOT, RUNNING_CLUSTER)]:
         for finding in mistaken:
             rows += context.text(finding.what, first=mark("error"))
         rows += context.note(mistaken[0].why, first="  ")
         text = "Select the node, and press e to correct its name or host, or x to leave it out."
+        if mistaken[0].code == NAME_OF_OTHER_NODE:
+            text += " If the machine has the wrong host name, change it there with `hostnamectl set-hostname`."
         if changes := _mixed_up_hosts(state):
             pairs = format_list([f"{node.name} at {node.host}" for node in changes.values()], most=4)
             text = f"The hosts seem to be mixed up. Press Enter to use {pairs}."

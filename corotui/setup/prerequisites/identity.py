@@ -9,18 +9,31 @@ from corotui.cluster.finding import MACHINE_TWICE, Finding, Remedy, Severity
 from corotui.stack.facts.model import NodeFacts
 
 
-def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """Yield an error for each node that is the same machine as an earlier one.
+def twin_of(node: str, facts: Mapping[str, NodeFacts]) -> str:
+    """Return the first other node that is the same machine, or "".
 
     Containers and restored snapshots can share a boot ID, and cloned machines their addresses, so both must be equal.
     """
-    first_names: dict[object, str] = {}
+    own = facts[node]
+    if not own.boot_id or not own.addresses():
+        return ""
+    for name, other in facts.items():
+        if name != node and other.boot_id == own.boot_id and _addresses(other) == _addresses(own):
+            return name
+    return ""
+
+
+def _addresses(facts: NodeFacts) -> set[object]:
+    return {address.ip for _, address in facts.addresses()}
+
+
+def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
+    """Yield an error for each node that is the same machine as an earlier one."""
+    earlier = set()
     for node, own in facts.items():
-        if not own.boot_id or not own.addresses():
-            continue
-        machine = own.boot_id, frozenset(address.ip for _, address in own.addresses())
-        first = first_names.setdefault(machine, node)
-        if first == node:
+        earlier.add(node)
+        first = twin_of(node, facts)
+        if first not in earlier:
             continue
         manual = f"Correct the host of {node}, or remove it from the list of nodes."
         yield Finding(

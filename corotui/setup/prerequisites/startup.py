@@ -60,8 +60,8 @@ def _ssh_sessions(node: str, facts: NodeFacts) -> Iterator[Finding]:
         return
     why = f"A change needs one session for its lock and one for its commands. The console needs {_CONSOLE_SESSIONS}."
     manual = (
-        f"Set `MaxSessions 10`, the default, in sshd_config on {node}. Below a `Match User` line, it applies only to "
-        "that user. Reload sshd, and restart corotui."
+        f"Find the setting on {node} with `grep -ri MaxSessions /etc/ssh`, and change it to 10, the default. Or end "
+        "sshd_config with `Match User NAME` and `MaxSessions 10`, for one user. Reload sshd, and restart corotui."
     )
     yield Finding(
         Severity.ERROR if allowed < _CHANGE_SESSIONS else Severity.WARNING,

@@ -106,7 +106,7 @@ _PACKAGE_CODES = {
 PACKAGES = "packages"
 PREREQUISITES = (
     Prerequisite("system", _system, _SYSTEM_CODES),
-    Prerequisite("root access", _root, {NOT_ROOT: "none", "ssh-sessions": "limited"}),
+    Prerequisite("root access", _root, {NOT_ROOT: "none", "ssh-sessions": "ssh limit"}),
     Prerequisite("no other cluster", _cluster, _CLUSTER_CODES),
     Prerequisite("service", _service, _SERVICE_CODES),
     Prerequisite(PACKAGES, _packages, _PACKAGE_CODES),
