@@ -12,9 +12,9 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal, RunState
-from corotui.monitor.events.event import RingEvent
 from corotui.monitor.events.kinds import EventKind, Wording
 from corotui.monitor.history.legacy import legacy_event
+from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.workflow.state import Progress, ProgressKind

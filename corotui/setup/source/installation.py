@@ -29,7 +29,7 @@ from corotui.setup.source.package_managers import (
     package_manager_for,
     run_detached,
 )
-from corotui.setup.source.package_store import NO_NODE_CHANGED, Package, PackageStore, checked_packages, send_packages
+from corotui.setup.source.package_store import NOTHING_INSTALLED, Package, PackageStore, checked_packages, send_packages
 from corotui.ssh.fanout import on_each, run_to_safe_point
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts, PackageUse
@@ -266,13 +266,13 @@ class NodeInstallation:
             result = await self.shell.run(line, privileged=True, timeout=TRANSACTION_TIMEOUT)
             if not result.ok:
                 summary = error_summary(f"{result.text}\n{result.error_text}")
-                raise self._error(f"The package manager rejected the packages: {summary}", NO_NODE_CHANGED)
+                raise self._error(f"The package manager rejected the packages: {summary}", NOTHING_INSTALLED)
 
     async def stop_default(self) -> None:
         """Stop a corosync that runs the package's default configuration. Raises WorkError for any other corosync."""
         if not (await self.shell.run(_RUNS_DEFAULT, privileged=True)).ok:
             what = "Did not stop corosync, because it is no longer running only the package's default configuration."
-            raise self._error(what, "No built package was installed.")
+            raise self._error(what, NOTHING_INSTALLED)
         (await self.shell.run(stop_command(self.facts), privileged=True, timeout=120)).expect()
 
     async def save_baseline(self) -> None:

@@ -18,7 +18,7 @@ from corotui.ssh.fanout import gather_or_raise
 from corotui.ssh.shell import Shell
 
 _SUM_SECONDS = 60  # timeout for checksumming all packages, which total a few MB
-NO_NODE_CHANGED = "No node was changed."
+NOTHING_INSTALLED = "No built package was installed."
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ async def send_packages(shell: Shell, store: PackageStore, packages: Sequence[Pa
         raise WorkError(
             f"The uploaded packages failed checksum verification. {last_part(result.text, 300)}".strip(),
             node=shell.node,
-            changed=NO_NODE_CHANGED,
+            changed=NOTHING_INSTALLED,
             next_step="Fix the problem on the node, then try again.",
         )
 
