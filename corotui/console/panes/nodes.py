@@ -86,7 +86,7 @@ def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
         rows += context.text(text, style="accent", first="  ")
     if clones := [finding for finding in blockers if finding.code == CLONED_NODE]:
         for finding in clones:
-            rows += context.text(finding.what, finding.why, first=mark("error"))
+            rows += context.text(f"{finding.what} {finding.why}", first=mark("error"))
             rows += context.text(finding.remedies[0].manual, style="accent", first="  ")
     elif mistaken := [finding for finding in blockers if finding.code not in (NOT_ROOT, RUNNING_CLUSTER)]:
         for finding in mistaken:

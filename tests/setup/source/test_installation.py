@@ -27,7 +27,7 @@ from corotui.setup.source.installation import (
     baseline_store_of,
     parse_installed_packages,
 )
-from corotui.setup.source.package_store import NO_NODE_CHANGED, Package, package_store_of
+from corotui.setup.source.package_store import NOTHING_INSTALLED, Package, package_store_of
 from corotui.setup.source.pipeline import install, remove
 from corotui.setup.source.recipe import job_keys
 from corotui.setup.source.releases import BuildOptions, options_from_cluster, read_manifest, select_releases
@@ -126,7 +126,7 @@ async def test_failed_dry_run_on_one_node_prevents_all_installations(directory: 
     with pytest.raises(WorkError, match="E: The package cannot be installed") as error:
         await run_install(node_shells, directory)
     assert error.value.node == "b"
-    assert error.value.changed == NO_NODE_CHANGED
+    assert error.value.changed == NOTHING_INSTALLED
     assert not any(node.commands_with("setsid") for node in node_shells.values())
     assert all(node.commands_with("rm -rf /var/lib/corotui/packages") for node in node_shells.values())
 
