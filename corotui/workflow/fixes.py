@@ -25,7 +25,16 @@ from corotui.changes.fix.merging import protect_merge, reconnecting_remedies
 from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import FixFailedError, FixResult, describe_results, run_remedies
 from corotui.classes import dataclass
-from corotui.cluster.finding import SETUP_OBSTACLES, CopyAuthkey, CopyConf, Finding, Remedy, Risk
+from corotui.cluster.finding import (
+    CLONED_NODE,
+    MACHINE_TWICE,
+    SETUP_OBSTACLES,
+    CopyAuthkey,
+    CopyConf,
+    Finding,
+    Remedy,
+    Risk,
+)
 from corotui.cluster.model import InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.edit import set_addresses
@@ -147,6 +156,9 @@ class Fixes(Operations):
             self.store.require_reachable()
             await self.rollout.members.propose_host_names()
             await self.nodes.check_packages()
+            for finding in self.state.errors_of(Step.NODES):
+                if finding.code in (CLONED_NODE, MACHINE_TWICE):  # a plan would count one node twice
+                    raise refusal_of(finding)
             rollout = await self._plan_while_probing()
             self.store.require_reachable()
             state = self.state
