@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from corotui.changes.config.members import MemberRegistry, MemberState
@@ -20,12 +22,13 @@ from corotui.workflow import earlier_files
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.members import free_nodeid
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections
+from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out
 from tests.support.rollout.approved import recover, with_flags
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import with_device
+from tests.support.states import facts
 
 pytestmark = pytest.mark.slow
 
@@ -251,6 +254,16 @@ async def test_adding_node_with_wrong_addresses_is_rejected(ring: Workflow, dire
         )
     assert ring.state.member_edit is None
     assert read_files(directory) == before
+
+
+@pytest.mark.parametrize(("boot_id", "cause"), [("a", "is the same machine as node2"), ("b", "node4 and node2 both")])
+async def test_new_node_with_the_address_of_a_member_is_rejected(ring: Workflow, machines, boot_id, cause) -> None:
+    machines["node4"] = Machine("node4", machines["node1"].root.parent / "node4")
+    copy = replace(facts("node2"), node="node4", hostname="node4", boot_id=boot_id)
+    use(gather_facts=gatherer(lambda name: copy if name == "node4" else replace(facts(name), boot_id="a")))
+    with pytest.raises(UsageError, match=cause):
+        await ring.members.propose_additions([NodeEntry(Node("node4", "10.0.0.44"), is_named=True)])
+    assert ring.state.member_edit is None
 
 
 async def test_rename_does_not_remove_the_node(ring: Workflow, machines: Machines) -> None:

@@ -9,14 +9,13 @@ from corotui.changes.config.plan_json import plan_from_json
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Severity
 from corotui.engine.nodes.node_plan import ServiceAction
-from corotui.engine.record.journal import START, UNDO, JournalEntry, RunRecord, RunState
+from corotui.engine.record.journal import COMMIT, START, UNDO, JournalEntry, RunRecord, RunState
 from corotui.errors import RefusedError
 from corotui.monitor.events.kinds import ChangeResult, EventFields, EventKind
 from corotui.monitor.model import RingEvent
 
 _RESULTS = {
     RunState.DONE: ChangeResult.DONE,
-    RunState.UNDONE: ChangeResult.ROLLED_BACK,
     RunState.FAILED: ChangeResult.FAILED,
     RunState.FORGOTTEN: ChangeResult.CLOSED,
     RunState.RUNNING: ChangeResult.UNFINISHED,
@@ -26,10 +25,7 @@ _RESULTS = {
 
 def operation_event(run: RunRecord, entries: Sequence[JournalEntry]) -> RingEvent:
     """Return the event for a run with these journal entries."""
-    result = _RESULTS[run.state]
-    # An operator can also stop a change, or undo it after an interruption.
-    if result is ChangeResult.ROLLED_BACK and any(entry.state is ProgressState.FAILED for entry in entries):
-        result = ChangeResult.FAILED_ROLLED_BACK
+    result = _result(run, entries)
     members = _members_to_restart(run)
     restarted: dict[str, None] = {}
     restarts = []
@@ -50,8 +46,22 @@ def operation_event(run: RunRecord, entries: Sequence[JournalEntry]) -> RingEven
     return RingEvent(run.began, EventKind.OPERATION, Severity.WARNING if has_failed else Severity.INFO, fields=fields)
 
 
+def _result(run: RunRecord, entries: Sequence[JournalEntry]) -> ChangeResult:
+    if run.state is not RunState.UNDONE:
+        return _RESULTS[run.state]
+    # An operator can also stop a change, or undo it after an interruption.
+    has_failed = any(entry.state is ProgressState.FAILED for entry in entries)
+    if _is_rollout(run) and not any(entry.step == COMMIT for entry in entries):
+        return ChangeResult.FAILED if has_failed else ChangeResult.NOT_MADE
+    return ChangeResult.FAILED_ROLLED_BACK if has_failed else ChangeResult.ROLLED_BACK
+
+
+def _is_rollout(run: RunRecord) -> bool:
+    return "generation" in run.plan  # other kinds of change store other plans
+
+
 def _members_to_restart(run: RunRecord) -> set[str]:
-    if "generation" in run.plan:  # other kinds of change store other plans
+    if _is_rollout(run):
         with suppress(RefusedError):
             nodes = plan_from_json(run.plan, b"").nodes
             return {node.name for node in nodes if node.was_in_ring and node.service_action is ServiceAction.RESTART}

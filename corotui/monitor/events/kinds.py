@@ -118,6 +118,7 @@ class ChangeResult(StrEnum):
     FAILED = "failed"
     FAILED_ROLLED_BACK = "failed-and-rolled-back"
     ROLLED_BACK = "rolled-back"
+    NOT_MADE = "not-made"  # it was stopped before it replaced a file
     CLOSED = "closed"  # without a recovery
     UNFINISHED = "unfinished"
 

@@ -103,6 +103,7 @@ _RESULTS: Mapping[ChangeResult | None, str] = {
     ChangeResult.FAILED: "failed",
     ChangeResult.FAILED_ROLLED_BACK: "failed and rolled back",
     ChangeResult.ROLLED_BACK: "rolled back",
+    ChangeResult.NOT_MADE: "not made",
     ChangeResult.CLOSED: "closed without a recovery",
     ChangeResult.UNFINISHED: "not finished",
 }

@@ -267,6 +267,15 @@ async def test_failed_change_is_recorded_as_failed_with_both_restarts(formed: Ma
     assert len(event.fields.restarts) == 2
 
 
+async def test_rejected_change_is_not_recorded_as_rolled_back(machines: Machines) -> None:
+    machines["node2"].write("refuse")
+    with pytest.raises(RefusedError):
+        await machines.apply()
+    run = machines.last_run()
+    with Journal(machines.directory) as journal:
+        assert operation_event(run, journal.entries(run.id)).fields.result is ChangeResult.FAILED
+
+
 async def test_reload_runs_on_one_node_without_restarts(formed: Machines) -> None:
     outcome = await formed.apply(RELOADED)
     assert outcome.status is RolloutStatus.DONE
