@@ -87,6 +87,8 @@ SERVICE_ALTERED = "corosync-service-altered"
 """Finding code for a new node whose corosync service has local settings with an unknown effect."""
 CLONED_NODE = "cloned-node"
 """Finding code for a machine that runs the cluster's corosync.conf without being listed in it."""
+PACKAGE_REMOVED = "package-removed"
+"""Finding code for a node on which an installation would remove another package."""
 LIBRARY_SHADOWED = "library-shadowed"
 """Finding code for a new node on which corosync would load a library that is not from its packages."""
 NAME_OF_OTHER_NODE = "name-of-other-node"
@@ -94,7 +96,15 @@ NAME_OF_OTHER_NODE = "name-of-other-node"
 MACHINE_TWICE = "machine-twice"
 """Finding code for a node that is the same machine as another node."""
 SETUP_OBSTACLES = frozenset(
-    {OLD_RESOURCES, RELEASES_DIFFER, PACKAGE_DIFFERS, SERVICE_ALTERED, LIBRARY_SHADOWED, NAME_OF_OTHER_NODE}
+    {
+        OLD_RESOURCES,
+        RELEASES_DIFFER,
+        PACKAGE_DIFFERS,
+        PACKAGE_REMOVED,
+        SERVICE_ALTERED,
+        LIBRARY_SHADOWED,
+        NAME_OF_OTHER_NODE,
+    }
 )
 """These errors stop a set-up before it installs anything, unless the operator allows them."""
 RESTARTS = "restarts"

@@ -221,9 +221,10 @@ class Fixes(Operations):
             for finding in self.state.errors_of(Step.PREREQUISITES):
                 if finding.code in (PACKAGE_UNAVAILABLE, SIGNED_ONLY):
                     raise refusal_of(finding)
-            for finding in step_status(self.state, Step.SOFTWARE).blockers:
-                if finding.code in SETUP_OBSTACLES:
-                    raise refusal_of(finding)
+            for step in (Step.PREREQUISITES, Step.SOFTWARE):  # a choice in the Software step can add errors to both
+                for finding in step_status(self.state, step).blockers:
+                    if finding.code in SETUP_OBSTACLES:
+                        raise refusal_of(finding)
             return installation_plan(self.state, observed, await self.builds.describe_pending())
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.commands import command
-from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import PACKAGE_REMOVED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
@@ -237,7 +237,7 @@ def _removal(node: str, check: PackageCheck) -> Finding:
     manual = f"Find out whether {node} still needs that software. If not, uninstall it yourself."
     return Finding(
         Severity.ERROR,
-        "package-removed",
+        PACKAGE_REMOVED,
         f"To install {check.subject} on {node}, apt would remove {format_list(check.removed, most=5)}.",
         node=node,
         why="The packages conflict. A removal also stops the package's services.",

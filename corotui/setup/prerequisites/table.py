@@ -8,6 +8,7 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import (
     NOT_ROOT,
     OUTPUT_TOO_LARGE,
+    PACKAGE_REMOVED,
     RUNNING_CLUSTER,
     SAMPLE_RUNNING,
     SERVICE_ALTERED,
@@ -98,7 +99,7 @@ _SERVICE_CODES = {
 }
 _PACKAGE_CODES = {
     "package-unavailable": "failed",
-    "package-removed": "conflict",
+    PACKAGE_REMOVED: "conflict",
     "package-lock-held": "locked",
     "signed-packages-only": "only signed",
     "repository-disabled": "",
