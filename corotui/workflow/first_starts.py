@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CLONED_NODE, Finding, Remedy, Severity
@@ -48,6 +49,10 @@ def clone_findings(state: WorkflowState, foreign: Collection[str]) -> Iterator[F
         document = parse((facts.corosync.conf or "").encode("latin-1", "replace"))
         listed = listed_machines(state, document)
         if not listed or name in listed or not facts.has_read(Topic.ADDRESSES):
+            continue
+        # Another node may have this node's address too, so look for its entry without the others.
+        alone = replace(state, nodes=tuple(node for node in state.nodes if node.name == name))
+        if name in listed_machines(alone, document):
             continue
         # A member may have lost its address. Its entry then has its name, or matches no machine.
         may_be_member = None in listed or any(entry.name == name for entry in conf_nodes(document))

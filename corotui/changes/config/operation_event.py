@@ -51,7 +51,7 @@ def _result(run: RunRecord, entries: Sequence[JournalEntry]) -> ChangeResult:
         return _RESULTS[run.state]
     # An operator can also stop a change, or undo it after an interruption.
     has_failed = any(entry.state is ProgressState.FAILED for entry in entries)
-    if _is_rollout(run) and not any(entry.step == COMMIT for entry in entries):
+    if _is_rollout(run) and not any(entry.step in (COMMIT, START) for entry in entries):
         return ChangeResult.FAILED if has_failed else ChangeResult.NOT_MADE
     return ChangeResult.FAILED_ROLLED_BACK if has_failed else ChangeResult.ROLLED_BACK
 
