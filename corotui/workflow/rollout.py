@@ -319,6 +319,8 @@ class Rollout(Operations):
             if edit is None and replaced and self.directory.read_conf() != replaced[0]:
                 with suppress(LocalWriteError):  # the undo list is optional, and must not hide the rollout's result
                     self.saved.push_conf(replaced[0])
+            if edit is not None and edit.added and earlier_files.read_files(self.directory) == edit.before:
+                self.local.refresh(member_edit=edit)  # the operator will correct the new node, and try again
             self.local.refresh_if_changed()
 
     async def track(

@@ -266,6 +266,20 @@ async def test_new_node_with_the_address_of_a_member_is_rejected(ring: Workflow,
     assert ring.state.member_edit is None
 
 
+async def test_failed_addition_stays_proposed(ring: Workflow, directory: Directory, machines: Machines) -> None:
+    before = read_files(directory)
+    machines["node4"] = Machine("node4", machines["node1"].root.parent / "node4")
+    machines["node4"].write("refuses", "node4")
+    await ring.members.propose_additions([NodeEntry(Node("node4", "10.0.0.4"))])
+    assert (await rolled_out(ring)).status is RolloutStatus.UNDONE
+    assert read_files(directory) == before
+    assert ring.state.member_edit.added == ("node4",)
+    (machines["node4"].root / "refuses").unlink()
+    assert (await rolled_out(ring)).status is RolloutStatus.DONE
+    assert ring.state.member_edit is None
+    assert listed(directory)[-1] == ("node4", 4)
+
+
 async def test_rename_does_not_remove_the_node(ring: Workflow, machines: Machines) -> None:
     machines["node9"] = machines["node3"]
     ring.members.propose_rename("node3", "node9")

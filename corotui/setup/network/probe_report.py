@@ -283,9 +283,11 @@ def _capture_hint(cause: Cause, path: ProbePath) -> str:
     listen = f"Run `tcpdump -ni {interface or 'any'} udp port {path.port_of(node)}` on {node} during a probe"
     if cause.region.scope is Scope.OUT_OF:
         return f"{listen}. If it shows outgoing packets, a switch, a router or the cloud is dropping them."
+    address = next(end.address for end in path.ends if end.node == node)
     return (
         f"{listen}. If it shows incoming packets, {node} itself is dropping them. Otherwise they are lost in "
-        "the network or never sent."
+        f"the network or never sent. On a sender, `ip route get {address}` and `ip neigh show {address}` show a "
+        "wrong route or a stale MAC address."
     )
 
 
@@ -463,7 +465,7 @@ def _owner(cause: Cause) -> str:
         case Owner.NETWORK if cause.by:
             return f"{cause.by} is not an address of the link, so it is probably a router or a firewall."
         case Owner.NETWORK:
-            return "The fault is probably between the nodes, for example in a switch, VLAN, router or security group."
+            return "No firewall rule on the nodes explains this. Check the security group, switches, VLANs and routes."
         case Owner.UNKNOWN:
             return "corotui found no firewall rule that explains this. Check the security group, switch port and cable."
     return ""

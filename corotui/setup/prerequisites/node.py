@@ -177,13 +177,17 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
     if limits is None:
         return
     if disk.read_only:
+        manual = (
+            "Check dmesg and /etc/fstab. If only SSH sessions cannot write there, check the node's ssh port, and "
+            "ProtectSystem in the unit of that sshd."
+        )
         yield Finding(
             Severity.ERROR,
             "disk-read-only",
             f"{disk.path} on {node} is on a file system that is mounted read-only.",
             node=node,
             place=disk.path,
-            remedies=(Remedy(f"make {disk.path} writable on {node}", node, manual="Check dmesg and /etc/fstab."),),
+            remedies=(Remedy(f"make {disk.path} writable on {node}", node, manual=manual),),
             basis=SEEN,
         )
         return

@@ -322,7 +322,9 @@ async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
         )
     is_apply = not run.plan.title
     if is_apply and not undone.problems:
-        next_step = "To investigate on the nodes, skip the rollback with `corotui apply --keep`, or K in the console."
+        next_step = (
+            "To investigate on the nodes, repeat the change without a rollback: use --keep, or K in the console."
+        )
     else:
         next_step = RUN_DOCTOR
     return replace(
