@@ -198,7 +198,7 @@ def _nodes(tables: list[TomlTable], defaults: Ssh, path: str) -> tuple[Node, ...
         if node.name in by_name:
             raise _InvalidValue((*where, "name"), f"{node.name!r} is already the name of another node")
         if other := by_address.get(address):
-            raise _InvalidValue((*where, "host"), f"{node.host!r} is the host of both {other.name} and {node.name}")
+            raise _InvalidValue((*where, "host"), f"{node.host!r} is the host of node {other.name} and of {node.name}")
         by_name[node.name] = node
         by_address[address] = node
     return tuple(by_name.values())
