@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from corotui.cluster.events import EventSink, Purpose, ignore_event
 from corotui.cluster.text import one_line
 from corotui.errors import CommandError, CommandTimeoutError
+from corotui.setup.network.probing.observe import start_command
 from corotui.ssh.commands import CommandReporter, stdin_script
 from corotui.ssh.shell import CommandResult, LineSession
 
@@ -56,6 +57,16 @@ class FreeLock:
 
     async def read_line(self) -> str:
         return self._answers.pop(0)
+
+
+class NoProbe:
+    """Imitates the network probe on a node with neither Python nor Perl, whose links therefore stay untested."""
+
+    async def write_line(self, line: str) -> None:
+        return None
+
+    async def read_line(self) -> str:
+        return "tool none"
 
 
 def mark_of(script: bytes | None) -> str:
@@ -130,8 +141,8 @@ class FakeShell:
 
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[LineSession]:
-        """Return a session with a lock script that always grants the lock. It is not recorded in `requests`."""
-        yield FreeLock(self.node)
+        """Return a session with a lock that is always granted, or without a probe. It is not in `requests`."""
+        yield NoProbe() if command == start_command() else FreeLock(self.node)
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
         request = Request(self.node, f"write {path}", data, privileged=True, path=path, mode=mode)

@@ -13,7 +13,8 @@ from corotui.changes.config.execute import resources
 from corotui.changes.reboot import job
 from corotui.engine.nodes import service, started
 from corotui.errors import NodeUnreachableError
-from tests.support.fake_shell import FakeShell, FreeLock, Reply, Request, mark_of
+from corotui.setup.network.probing.observe import start_command
+from tests.support.fake_shell import FakeShell, FreeLock, NoProbe, Reply, Request, mark_of
 from tests.support.simulation.node import COROSYNC, PACEMAKER, SimulatedNode
 from tests.support.simulation.programs import Job, run_shell
 from tests.support.simulation.queries import Queries, Sections
@@ -102,8 +103,11 @@ class SimulatedShell(FakeShell):
             raise NodeUnreachableError("the connection was lost", node=self.node, stage="run", changed="")
 
     @asynccontextmanager
-    async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[_Lock]:
+    async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[_Lock | NoProbe]:
         await self.raise_if_lost()
+        if command == start_command():
+            yield NoProbe()
+            return
         try:
             yield _Lock(self, self._machine.records)
         finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import io
 import json
+import os
 import re
 import shlex
 from collections import defaultdict
@@ -135,6 +136,8 @@ class RecordedNodes:
         if self._waiting[key]:
             self._latest[key] = self._waiting[key].pop(0)
             self.used.append(self._latest[key])
+        if key not in self._latest and key[1] == "sh packages":  # the script's code for a download that was not tested
+            return Reply(b"The download was not recorded.", os.EX_TEMPFAIL)
         if key not in self._latest:
             return Reply(exit_code=127, stderr=b"This query was not recorded.")
         reply = self._latest[key]
