@@ -51,11 +51,6 @@ class Change(Generic[P]):
     """The confirmation prompt, or "" if the plan changes nothing."""
     inherited: Overrides = NO_OVERRIDES
     """The safety checks that the operator has already overridden, and that remain overridden for this plan."""
-    needs_yes: bool = True
-    """True if the plan requires --yes when there is no terminal.
-
-    False for a plan that continues a change that the operator has already approved.
-    """
 
 
 class DryRunEnded(Exception):
@@ -115,7 +110,7 @@ class Gate:
         if not self.can_prompt:
             self._report_allowed(plan, overrides)
             approved = approve(plan, overrides, prompted=False)
-            if change.question and change.needs_yes and not vars(self._args).get("dry_run"):
+            if change.question and not vars(self._args).get("dry_run"):
                 await confirm(self._out, change.question, yes=self._args.yes, refusal=_DECLINED)
             return approved
 

@@ -100,9 +100,6 @@ class Guard:
         clearance = await self._compare(step, effect, cluster)
         if clearance.obstacle is not None:
             return clearance
-        # No flag skips a readiness command, so it must not keep a failed change in place.
-        if step.direction is Direction.ROLLBACK:
-            return clearance
         successors = self._successors(step, effect)
         if not successors:
             return clearance
@@ -161,7 +158,7 @@ class Guard:
             return None
         if not self._accepts_unknown(step):
             return StepObstacle(Ground.UNREAD, unread.reason)
-        if self.ready_commands and step.direction is not Direction.ROLLBACK:  # no flag skips them
+        if self.ready_commands:  # neither a flag nor a rollback skips them
             reason = f"{unread.reason}, so the node on which a readiness command must pass is unknown"
             return StepObstacle(Ground.UNREAD, reason)
         return None

@@ -33,6 +33,8 @@ class PlanOptions:
     """Pause Proxmox VE HA during the change if it would otherwise reset a node. Commands require a flag for this."""
     temporary_link: bool = False
     """Move links through a temporary link instead of restarting corosync. This is always done on Proxmox VE."""
+    proposes_two_node: bool = False
+    """True if corotui has set two_node itself, because two nodes remain. It then stays only with working fencing."""
 
 
 DEFAULT_OPTIONS = PlanOptions()

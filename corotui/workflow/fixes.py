@@ -12,7 +12,6 @@ from functools import partial
 from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
 from corotui.changes.config.execute.rollback import UNCHANGED
 from corotui.changes.config.model import Plan, intent_of
-from corotui.changes.fix.checks import OtherSources
 from corotui.changes.fix.impact import (
     FixForecast,
     changes_settings,
@@ -64,7 +63,6 @@ from corotui.errors import (
     known_errors,
     raise_all,
 )
-from corotui.monitor.history.store import replication_history
 from corotui.setup.prerequisites.build_node import SIGNED_ONLY
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE
 from corotui.setup.source.package_managers import detached
@@ -91,7 +89,7 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
-from corotui.workflow.qnetd_host import examine_qnetd
+from corotui.workflow.other_sources import other_sources
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.setup_errors import (
     describe_fix,
@@ -288,9 +286,7 @@ class Fixes(Operations):
         shells = shells.for_nodes(name for name in shells.by_node if name not in unstable)
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
-        sources = OtherSources(
-            partial(replication_history, self.directory), partial(examine_qnetd, self.directory, state.cluster)
-        )
+        sources = other_sources(self.directory, state.cluster)
         return await forecast_fix(remedies, situation, shells, state.evidence, sources)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:

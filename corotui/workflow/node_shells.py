@@ -117,10 +117,11 @@ class NodeShells:
         """Return the site of a change on these nodes, for the running operation."""
         return Site(self._directory, shells, self._store.report, self._store.stop_request)
 
-    async def opening(self) -> Shells:
+    async def opening(self, names: Sequence[str] | None = None) -> Shells:
         """Return shells that connect on first use, so that a hung node does not delay the other nodes."""
         connections = await self.connections()
-        names = self._store.state.node_names
+        if names is None:
+            names = self._store.state.node_names
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
 
     async def connected(self) -> Shells:

@@ -9,6 +9,7 @@ from typing import Any
 from corotui.changes.config.execute import forget, recovery
 from corotui.changes.config.execute.forget import ForgetPlan
 from corotui.changes.config.execute.run import rollout_nodes
+from corotui.changes.config.members import MemberRegistry, MemberState
 from corotui.changes.quorum_device.execute import interrupted_change
 from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
 from corotui.classes import dataclass
@@ -31,6 +32,7 @@ from corotui.workflow import earlier_files
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.other_sources import other_sources
 from corotui.workflow.rollout import Rollout
 
 
@@ -82,7 +84,10 @@ class Recovery(Operations):
             if found is None:
                 return RecoveryPlan(undo=undo)
             if isinstance(found, RunRecord):
-                return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
+                sources = other_sources(self.directory, self.state.cluster)
+                return await recovery.plan_recovery(
+                    await self._open_shells(), self.directory, undo=undo, sources=sources
+                )
             plan = await found.kind.plan_recovery(found.change, undo=undo)
             if found.takeover is None:
                 with Journal(self.directory) as journal:
@@ -148,7 +153,10 @@ class Recovery(Operations):
     async def _open_shells(self) -> Shells:
         with Journal(self.directory) as journal:
             others = rollout_nodes(journal)
-        return await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
+        shells = await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
+        records = MemberRegistry(self.directory).records()
+        dead = await self.shells.opening([record.node.name for record in records if record.state is MemberState.DEAD])
+        return Shells({**dead.by_node, **shells.by_node})
 
     async def _recover(self, approved: Approved[RecoveryPlan], shells: Shells) -> Outcome:
         """Recover the rollout, then restore the local cluster.toml and corosync.conf unless the nodes were updated.
@@ -164,6 +172,7 @@ class Recovery(Operations):
                 self.store.report,
                 stop=self.store.stop_request,
                 callbacks=self.rollout.callbacks(approved.prompted),
+                sources=other_sources(self.directory, self.state.cluster),
             )
         finally:
             note = earlier_files.settle(self.directory)

@@ -17,6 +17,7 @@ from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.key_rotation import plan_key_rotation
 from corotui.changes.config.plan.planner import plan_rollout
 from corotui.changes.config.plan.services import plan_service_change
+from corotui.changes.config.plan.two_node import gives_up_majority
 from corotui.changes.config.plan.upgrade import plan_upgrade
 from corotui.changes.config.proxmox.plan import with_ha_resume
 from corotui.changes.config.proxmox.publishing import completed_steps
@@ -54,6 +55,7 @@ from corotui.workflow.members import Members
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.other_sources import other_sources
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import Progress, ProgressKind, Step
 
@@ -172,10 +174,18 @@ class Rollout(Operations):
         others = self.members.request()
         if self.state.member_edit is not None and self.state.member_edit.moves_link:
             options = replace(options, temporary_link=True)
+        if self.state.member_edit is not None:
+            options = replace(options, proposes_two_node=gives_up_majority(self.state.member_edit.before[1], conf))
         shells = await self.shells.open([*self.state.node_names, *(record.node.name for record in others.former)])
+        # These connect on first use, so a node that was removed long ago is never contacted.
+        dead = await self.shells.opening([record.node.name for record in others.dead])
+        shells = Shells({**dead.by_node, **shells.by_node})
         state = self.state
         baseline = read_baseline(self.directory)
-        plan = await plan_rollout(shells, state.cluster, conf, state.facts, known_digests, others, options, baseline)
+        sources = other_sources(self.directory, state.cluster)
+        plan = await plan_rollout(
+            shells, state.cluster, conf, state.facts, known_digests, others, options, baseline, sources
+        )
         return with_outdated_directory(plan, self.directory.read_conf(), known_digests)
 
     async def open_with_facts(self) -> Shells:

@@ -202,7 +202,7 @@ def killed(database: Database, only: str) -> Iterator[dict[str, object]]:
                     lambda: not active_faults(cluster) and not database.problem(), "the end of the fault", pause=2
                 )
             ended = round(time.monotonic() - began)
-            recovered = run_until("recover", cluster.directory)
+            recovered = run_until("recover", "--yes", cluster.directory)
             yield {
                 "case": case,
                 "ended_by_itself_within": ended if waits else None,
@@ -238,7 +238,7 @@ def devices(database: Database, only: str) -> Iterator[dict[str, object]]:
             "refusals": final_refusals(result),
             "problems": [problem["kind"] for case in cases_of(result) for problem in case["problems"]],
             "what": result.last["what"],
-            "recover": run_until("recover", cluster.directory).exit_code,
+            "recover": run_until("recover", "--yes", cluster.directory).exit_code,
         }
 
 

@@ -328,7 +328,7 @@ def join_and_delnode(trial: Trial) -> None:
 def remove_dead_node(trial: Trial) -> None:
     trial.join_spare()
     trial.on(trial.args.spare, RESET_SPARE)
-    trial.run(f"member remove DIR {trial.args.spare} --dead --yes")
+    trial.run(f"member remove DIR {trial.args.spare} --dead --yes --allow-finding declared-dead")
 
 
 @task
@@ -336,7 +336,7 @@ def kill_token_change(trial: Trial) -> None:
     for step, state, undo in (("commit", "running", ""), ("commit", "done", "--undo"), ("start", "running", "")):
         trial.set_token()
         trial.kill("apply DIR --yes", step, state)
-        trial.run(f"recover DIR {undo}")
+        trial.run(f"recover DIR --yes {undo}")
         trial.check_state()
     trial.run("pull DIR")
 
@@ -344,10 +344,10 @@ def kill_token_change(trial: Trial) -> None:
 @task
 def kill_link_add(trial: Trial) -> None:
     trial.kill(f"link add DIR {trial.other_network()} --yes", "commit", "done")
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
     trial.check_state()
     trial.kill("link remove DIR 1 --yes", "start", "running")
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
 
 
 def _kill_link_move(trial: Trial, stage: int, recover: str) -> None:
@@ -358,21 +358,21 @@ def _kill_link_move(trial: Trial, stage: int, recover: str) -> None:
 
 @task
 def kill_link_move(trial: Trial) -> None:
-    _kill_link_move(trial, 2, "recover DIR")
+    _kill_link_move(trial, 2, "recover DIR --yes")
 
 
 @task
 def kill_link_move_and_undo(trial: Trial) -> None:
-    _kill_link_move(trial, 2, "recover DIR --undo")
+    _kill_link_move(trial, 2, "recover DIR --yes --undo")
 
 
 @task
 def kill_restarts(trial: Trial) -> None:
     trial.kill("restart DIR --yes", "start", "running")
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
     trial.check_state()
     trial.kill("key rotate DIR --yes --allow-quorum-loss", "start", "running")
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
 
 
 @task
@@ -380,7 +380,7 @@ def kill_rollback_without_quorum(trial: Trial) -> None:
     with trial.dead_network():
         _edit_for_dead_restart(trial)
         trial.kill("apply DIR --yes --allow-quorum-loss", "undo", "running")
-        trial.run("recover DIR")
+        trial.run("recover DIR --yes")
         trial.run("pull DIR")
 
 
@@ -420,13 +420,13 @@ def ha_move_link(trial: Trial) -> None:
 @task
 def ha_kill_after_disarming(trial: Trial) -> None:
     trial.kill("key rotate DIR --yes --allow-quorum-loss --pause-ha", "ha", "done", node=None)
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
 
 
 @task
 def ha_kill_during_restart(trial: Trial) -> None:
     trial.kill("key rotate DIR --yes --allow-quorum-loss --pause-ha", "start", "running")
-    trial.run("recover DIR")
+    trial.run("recover DIR --yes")
 
 
 @task
@@ -434,8 +434,12 @@ def remove_two_dead_nodes(trial: Trial) -> None:
     """Leaves a cluster of one node, so this task comes last."""
     for node in ("node2", "node3"):
         trial.on(node, "systemctl stop corosync pve-cluster")
-    trial.kill("member remove DIR node2 node3 --dead --yes --allow-quorum-loss", "start", "running")
-    trial.run("recover DIR")
+    trial.kill(
+        "member remove DIR node2 node3 --dead --yes --allow-quorum-loss --allow-finding declared-dead",
+        "start",
+        "running",
+    )
+    trial.run("recover DIR --yes")
 
 
 def main() -> None:

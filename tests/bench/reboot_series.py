@@ -147,7 +147,7 @@ def killed(database: Database) -> tuple[RebootResult, Callable[[], object]]:
         for name, delay in _KILL_DELAYS.items():
             result = run_until(*words, when=step(name, "running", node), then=partial(_kill_after, delay))
             assert result.exit_code == -signal.SIGKILL, (name, node, result.last)
-            words = ("recover", database.practice.directory)
+            words = ("recover", "--yes", database.practice.directory)
     return result, lambda: None
 
 
@@ -159,7 +159,7 @@ def taken_over(database: Database, name: str) -> dict[str, object]:
     with watching_corosync(cluster) as down, tempfile.TemporaryDirectory() as folder:
         first = reboot(database, node, "--run", f"sleep 5; {COUNT_RUN}", when=step(name, "running"), then=kill)
         second = run_until("recover", second_directory(cluster.directory, Path(folder, "second")), *ALLOWED)
-        again = run_until("recover", cluster.directory)
+        again = run_until("recover", "--yes", cluster.directory)
     return {
         "step": name,
         "exit_codes": [first.exit_code, second.exit_code],
@@ -192,9 +192,9 @@ def failure(database: Database, name: str) -> dict[str, object]:
     with watching_corosync(cluster) as down:
         stopped, repair = FAILURES[name](database)
         repair()
-        recovered = run_until("recover", cluster.directory)
+        recovered = run_until("recover", "--yes", cluster.directory)
     if recovered.exit_code:
-        run_until("recover", cluster.directory, "--undo")  # otherwise the next case would be refused
+        run_until("recover", "--yes", cluster.directory, "--undo")  # otherwise the next case would be refused
     return {
         "case": name,
         "exit_codes": [stopped.exit_code, recovered.exit_code],

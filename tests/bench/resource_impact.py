@@ -96,7 +96,7 @@ def measure(cluster: PracticeCluster, words: tuple[str, ...], kill_at: EventPred
         else:
             interrupt(cluster.directory, kill_at, signal.SIGKILL, words)
             time.sleep(5)
-            done = corotui("recover", cluster.directory, timeout=1200)
+            done = corotui("recover", "--yes", cluster.directory, timeout=1200)
         seconds = round(time.time() - began)
         time.sleep(12)  # a late reaction of Pacemaker counts too
     operations = set(planned_operations(printed_plan(planned)["impact"]["actions"]))

@@ -156,8 +156,8 @@ def interrupted(machines: dict[str, Machine], directory: Directory, conf: bytes)
 def test_recover_with_forget_option_shows_node_states_and_requires_confirmation(
     interrupted: Directory, run: CommandLine
 ) -> None:
-    run("recover", interrupted.path, code=3)
-    output = run("recover", interrupted.path, "--forget", code=4).err
+    run("recover", "--yes", interrupted.path, code=3)
+    output = run("recover", "--yes", interrupted.path, "--forget", code=4).err
     states = {line.split()[0].rstrip(":"): line for line in output.splitlines()}
     assert all(path in states["node1"] for path in ("/etc/corosync/authkey", "/etc/corosync/corosync.conf"))
     assert states["node1"].count("new") == 2
@@ -196,7 +196,7 @@ def test_recover_reports_damaged_journal(
     assert interrupted.read_conf() == before
     assert main(["apply", "--yes", str(interrupted.path)]) == 0
     capsys.readouterr()
-    assert main(["recover", "--json", str(interrupted.path)]) == 0
+    assert main(["recover", "--yes", "--json", str(interrupted.path)]) == 0
     outcome = json.loads(capsys.readouterr().out.splitlines()[-1])
     assert outcome["result"] == RolloutStatus.NOTHING
     assert damaged.name not in outcome["what"]

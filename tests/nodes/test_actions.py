@@ -83,7 +83,7 @@ def test_killed_move_is_finished_by_recover(db: Path, running: PracticeCluster) 
     target = other_node(running)
     interrupt(db, has_added_constraint, signal.SIGKILL, ("move", str(db), "db", target, "--allow-pacemaker"))
     assert has_constraint(running)
-    done = corotui("recover", db, "--json")
+    done = corotui("recover", "--yes", db, "--json")
     assert (done.returncode, document(done)["result"]) == (0, "done"), done.stderr
     assert (place(running), has_constraint(running)) == (target, False)
 
@@ -104,7 +104,7 @@ def test_failed_move_leaves_no_constraint_and_cleanup_clears_the_failure(db: Pat
 def test_reboot_changes_nothing_if_the_first_check_fails(db: Path) -> None:
     done = corotui("reboot", db, "--check", '[ "$COROTUI_NODE" != node2 ]', *ALLOWED, "--json")
     assert (done.returncode, document(done)["result"]) == (4, "refused"), done.stderr
-    assert document(corotui("recover", db, "--json"))["result"] == "nothing"
+    assert document(corotui("recover", "--yes", db, "--json"))["result"] == "nothing"
 
 
 def test_reboot_stops_after_a_failed_command_and_a_colleague_finishes_it(
@@ -122,11 +122,11 @@ def test_reboot_stops_after_a_failed_command_and_a_colleague_finishes_it(
         assert (failed.exit_code, failed.order, list(failed.last["missing"])) == (1, [first, last], [first])
         assert corotui("start", db, first, "--yes").returncode == 4
         inside(running, first, "touch /var/tmp/repaired")
-        assert run_until("recover", db, when=step("rejoin", "running")).exit_code == -signal.SIGKILL
+        assert run_until("recover", "--yes", db, when=step("rejoin", "running")).exit_code == -signal.SIGKILL
         other = second_directory(db, tmp_path / "other")
         assert document(corotui("status", other, "--json"))["change"]["step"] in ("reboot", "rejoin", "resume")
         done = run_until("recover", other, *ALLOWED)
-    assert document(corotui("recover", db, "--json"))["result"] == "nothing"
+    assert document(corotui("recover", "--yes", db, "--json"))["result"] == "nothing"
     (report,) = other.glob("report-*.json")
     assert (done.exit_code, done.last["healthy"]) == (0, True), done.last["what"]
     assert down == {frozenset(), frozenset([first]), frozenset([last])}

@@ -35,7 +35,7 @@ def check_recovery_after_kill(practice: PracticeCluster) -> None:
 
     assert failover_test(practice, "--case", "link", when=is_observing).exit_code == -signal.SIGKILL
     assert set(leftovers(practice)) == {"node1", "node2"}
-    assert run_until("recover", practice.directory).exit_code == 0
+    assert run_until("recover", "--yes", practice.directory).exit_code == 0
     assert leftovers(practice) == {}
 
 

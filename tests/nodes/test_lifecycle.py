@@ -62,7 +62,7 @@ def test_recover_continues_killed_rolling_restart(db: Path, practice: PracticeCl
     assert "corotui recover" in refused.stderr
     assert all(name in refused.stderr for name in before)
     first = inside(practice, "node1", "pidof corosync")
-    done = corotui("recover", db)
+    done = corotui("recover", "--yes", db)
     assert done.returncode == 0, done.stderr
     after = on_all(practice, "pidof corosync")
     assert after["node1"] == first, "node1 must not be restarted a second time"
@@ -128,7 +128,7 @@ def roll_back_upgrade_with_dead_node(db: Path, practice: PracticeCluster) -> Non
     inside(practice, "node2", "systemctl kill -s KILL corosync")
     wait_for_members(practice, {"node1": 2, "node3": 2})  # wait until the dead node is no longer a member
     with QuorumWatch(practice) as watch:
-        done = corotui("recover", db, "--undo", "--json", timeout=600)
+        done = corotui("recover", "--yes", db, "--undo", "--json", timeout=600)
     assert done.returncode == 0, done.stdout + done.stderr
     assert_rolled_back(done)
     assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -145,7 +146,7 @@ def test_member_remove_and_add_keep_quorum(cluster: Path, practice: PracticeClus
     watch.assert_kept()
     assert_membership(practice, REST, 2)
     assert_deactivated(practice, "node3")
-    assert "two_node: 1" in (cluster / "corosync.conf").read_text()
+    assert "two_node" not in (cluster / "corosync.conf").read_text()  # nothing fences these nodes
     assert "config_version: 2" in (cluster / "corosync.conf").read_text()
     assert "node3" not in (cluster / "cluster.toml").read_text()
     with QuorumWatch(practice, REST) as watch:
@@ -159,6 +160,23 @@ def test_member_remove_and_add_keep_quorum(cluster: Path, practice: PracticeClus
     healthy(cluster)
 
 
+DEAD = ("--dead", "--allow-finding", "declared-dead")
+
+
+@contextmanager
+def silenced(practice: PracticeCluster, node: str) -> Iterator[None]:
+    """Let a node answer no packet, like a machine without power."""
+    inside(
+        practice,
+        node,
+        "nft 'add table inet off; add chain inet off in { type filter hook input priority 0; policy drop; }'",
+    )
+    try:
+        yield
+    finally:
+        inside(practice, node, "nft delete table inet off")
+
+
 def test_removing_unreachable_node_requires_dead_flag(cluster: Path, practice: PracticeCluster) -> None:
     before = {name: (cluster / name).read_bytes() for name in ("cluster.toml", "corosync.conf")}
     inside(practice, "node3", "systemctl stop corosync; systemctl stop ssh ssh.socket sshd 2>/dev/null || true")
@@ -168,8 +186,10 @@ def test_removing_unreachable_node_requires_dead_flag(cluster: Path, practice: P
         assert f"`corotui member remove {cluster} node3 --dead`" in refused.stderr
         assert {name: (cluster / name).read_bytes() for name in before} == before
 
-        with QuorumWatch(practice, REST) as watch:
-            done = corotui("member", "remove", cluster, "node3", "--dead", "--yes")
+        assert "node-alive" in refusal_codes("member", "remove", cluster, "node3", "--dead")
+        with silenced(practice, "node3"), QuorumWatch(practice, REST) as watch:
+            assert "declared-dead" in refusal_codes("member", "remove", cluster, "node3", "--dead")
+            done = corotui("member", "remove", cluster, "node3", *DEAD, "--yes")
         assert done.returncode == 0, done.stderr
         watch.assert_kept()
         assert "systemctl disable corosync" in done.stderr  # the warning about the dead node
@@ -255,7 +275,7 @@ def test_recover_finishes_or_rolls_back_node_removal_whose_process_was_killed(
     remove_from_files(cluster, "node3")
     code, _ = interrupt(cluster, step("leave", "running", "node3"), signal.SIGKILL)
     assert code == -signal.SIGKILL
-    done = corotui("recover", cluster, *(["--undo"] if undo else []))
+    done = corotui("recover", "--yes", cluster, *(["--undo"] if undo else []))
     assert done.returncode == 0, done.stderr
     if undo:
         assert_membership(practice, ALL, 3)
@@ -392,7 +412,8 @@ def test_removing_dead_node_rotates_authkey_if_a_new_authkey_is_requested(
     assert "--allow-quorum-loss" in refused.stderr
     inside(practice, "node3", "systemctl stop corosync")
     before = inside(practice, "node3", "sha256sum </etc/corosync/authkey")
-    done = corotui("member", "remove", cluster, "node3", "--dead", "--new-key", "--allow-quorum-loss", "--yes")
+    with silenced(practice, "node3"):
+        done = corotui("member", "remove", cluster, "node3", *DEAD, "--new-key", "--allow-quorum-loss", "--yes")
     assert done.returncode == 0, done.stderr
     keys = {inside(practice, name, "sha256sum </etc/corosync/authkey") for name in REST}
     assert len(keys) == 1

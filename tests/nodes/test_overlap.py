@@ -74,4 +74,4 @@ def test_node_powered_off_while_locked_does_not_block_later_apply(
     second.write_conf(practice, 1402)
     done = corotui("apply", second.path, "--yes")
     assert done.returncode == 0, done.stderr
-    assert corotui("recover", first.path).returncode == 0
+    assert corotui("recover", "--yes", first.path).returncode == 0

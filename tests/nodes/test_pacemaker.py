@@ -119,9 +119,9 @@ def test_maintenance_mode_stays_on_until_a_lost_attribute_is_back(
         assert held.returncode == 1, held.stderr
         (action,) = list(documents(held))[-1]["prevented_actions"]
         assert (action["kind"], action["resource"]) == ("stop", "db")
-        assert corotui("recover", db).returncode == 4
+        assert corotui("recover", "--yes", db).returncode == 4
         inside(running, "node1", f"{allow}; until cibadmin -Q -o status | grep -q ready; do sleep 1; done")
-        done = corotui("recover", db)
+        done = corotui("recover", "--yes", db)
         assert done.returncode == 0, done.stderr
         assert running_resources(running, "node1", NODES) == places
     finally:

@@ -63,7 +63,7 @@ def test_rollback_with_hung_pmxcfs_stays_open_for_recover(ring: PracticeCluster,
         assert (failed.returncode, printed_error(failed)["node"]) == (1, "node3"), failed.stdout
         (values,) = set(on_all(ring, RUNNING_VALUES).values())
         assert "= 1700" not in values
-        recovered = corotui("recover", db, "--json")
+        recovered = corotui("recover", "--yes", db, "--json")
         assert (recovered.returncode, document(recovered)["result"]) == (0, "undone"), recovered.stdout
         proxmox.assert_consistent()
 

@@ -243,15 +243,15 @@ def test_recover_finishes_interrupted_qdevice_add_and_qdevice_remove(
     directory, host = start(practice, tmp_path)
     kill_after("certificates", directory, "add", host)
     assert "corotui recover --undo" in unfinished_change(directory)
-    recovered = corotui("recover", directory)
+    recovered = corotui("recover", "--yes", directory)
     assert recovered.returncode == 0, recovered.stderr
     status = document(corotui("qdevice", "status", "--json", directory))
     assert [node["votes"] for node in status["nodes"]] == [True] * 3
     assert status["unfinished"] == ""
 
     kill_after("commit", directory, "remove")
-    assert corotui("recover", "--undo", directory).returncode == 4
-    recovered = corotui("recover", directory)
+    assert corotui("recover", "--yes", "--undo", directory).returncode == 4
+    recovered = corotui("recover", "--yes", directory)
     assert recovered.returncode == 0, recovered.stderr
     assert_no_device(practice, 3)
 

@@ -161,7 +161,7 @@ def test_ssh_loss_after_commit_is_reported_and_recoverable(db: Path, practice: P
         assert code == 1
     finally:
         inside(practice, "node3", "nft delete table inet hang")
-    done = corotui("recover", db)
+    done = corotui("recover", "--yes", db)
     assert done.returncode == 0, done.stderr
     assert set(on_all(practice, "corosync-cmapctl -g totem.token").values()) == {"totem.token (u32) = 1500"}
 
@@ -234,7 +234,7 @@ def test_recover_finishes_or_rolls_back_killed_rollout(
     refused = corotui("apply", quick, "--yes")
     assert refused.returncode == 4
     assert "recover" in refused.stderr
-    done = corotui("recover", quick)
+    done = corotui("recover", "--yes", quick)
     assert done.returncode == 0, done.stderr
     if finished:
         healthy(quick)
@@ -242,13 +242,13 @@ def test_recover_finishes_or_rolls_back_killed_rollout(
     else:
         assert fingerprint(practice) == before
         assert corotui("apply", quick, "--yes").returncode == 0
-    assert corotui("recover", quick).returncode == 0
+    assert corotui("recover", "--yes", quick).returncode == 0
 
 
 def test_recover_with_undo_flag_rolls_back_rollout_after_commit(quick: Path, practice: PracticeCluster) -> None:
     before = fingerprint(practice)
     interrupt(quick, step("start", "running"), signal.SIGKILL)
-    done = corotui("recover", quick, "--undo")
+    done = corotui("recover", "--yes", quick, "--undo", "--allow-quorum-loss")
     assert done.returncode == 0, done.stderr
     assert without_ringids(fingerprint(practice)) == without_ringids(before)
 
@@ -308,5 +308,5 @@ def test_hanging_node_times_out_and_is_reported(quick: Path, practice: PracticeC
         inside(practice, "node3", "nft delete table inet hang 2>/dev/null || true")
     after = fingerprint(practice)
     assert {name: after[name] for name in others} == {name: before[name] for name in others}
-    done = corotui("recover", quick)
+    done = corotui("recover", "--yes", quick)
     assert done.returncode == 0, done.stderr

@@ -86,12 +86,12 @@ def test_partial_rollback_restores_other_nodes_and_leaves_rollout_unfinished(
         assert "corotui recover" in plan_of(db)["open_run"]
         assert printed_plan(corotui("recover", db, "--dry-run", "--json"))["action"] == "roll-back"
         processes = {name: inside(practice, name, "pidof corosync") for name in ("node1", "node3")}
-        refused = corotui("recover", db, "--undo", "--json")
+        refused = corotui("recover", "--yes", db, "--undo", "--allow-quorum-loss", "--json")
         assert refused.returncode == 1
         assert printed_error(refused)["node"] == "node2"
         assert [members(practice, name) for name in processes] == [2, 2]
     (db / "corosync.conf").write_text(before)
-    recovered = corotui("recover", db, "--json")
+    recovered = corotui("recover", "--yes", db, "--allow-quorum-loss", "--json")
     assert recovered.returncode == 0, recovered.stderr
     assert_rolled_back(recovered)
     assert {name: inside(practice, name, "pidof corosync") for name in processes} == processes
@@ -167,7 +167,7 @@ def test_rollout_completes_if_sshd_stops_after_commit(db: Path, practice: Practi
     assert NOTHING_CHANGED not in last["what"]
     assert set(on_all(practice, "corosync-cmapctl -g totem.token").values()) == {"totem.token (u32) = 1500"}
     healthy(db)
-    assert corotui("recover", db).returncode == 0
+    assert corotui("recover", "--yes", db).returncode == 0
 
 
 def test_node_failure_after_commit_is_reported_and_recoverable(db: Path, practice: PracticeCluster) -> None:
@@ -184,7 +184,7 @@ def test_node_failure_after_commit_is_reported_and_recoverable(db: Path, practic
     assert last["ring"]["members"] == ["node1", "node2"]
     assert len(set(on_all(practice, SUM).values())) == 1
     assert "node3" in last["missing"]
-    done = corotui("recover", db)
+    done = corotui("recover", "--yes", db)
     assert done.returncode == 0, done.stderr
     assert set(on_all(practice, "corosync-cmapctl -g totem.token").values()) == {"totem.token (u32) = 1500"}
     healthy(db)

@@ -114,7 +114,7 @@ def test_recovery_of_a_harmless_reboot_inherits_no_harm(start: Start) -> None:
     driver.run("reboot", "node2", "node3", "--yes", "--allow-harmless", code=KILLED)
     driver.plan("recover")
     driver.accept(f"standby node{driver.boots.index(1) + 1}")
-    driver.run("recover", code=4)
+    driver.run("recover", "--yes", code=4)
     assert sum(driver.boots) == 1
 
 
@@ -186,3 +186,30 @@ def test_standby_of_the_last_standby_reports_that_writes_hang(start: Start) -> N
 def test_failover_test_says_if_no_standby_was_promoted(start: Start, tmp_path, node: str, is_tested: bool) -> None:
     start("promotable").accept(f"failover-test --case fence --node {node} -o {tmp_path}/report.md")
     assert ("| promotion | not tested" not in (tmp_path / "report.md").read_text()) is is_tested
+
+
+def test_recovery_needs_an_approval_and_the_flags_for_what_is_used_up_or_unknown(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("killed", step="start", state="done")
+    driver.accept("key rotate", code=KILLED)
+    driver.calls.clear()
+    flags = ("--allow-quorum-loss", "--allow-finding", "outcome-unknown")
+    assert set(driver.refusal_codes("recover", "--undo")) == {"quorum", "outcome-unknown"}
+    driver.run("recover", "--undo", *flags, code=4)
+    assert driver.calls == []
+    assert driver.run("recover", "--undo", "--yes", *flags)["result"] == "undone"
+
+
+def test_recovery_inherits_a_loss_of_quorum_that_has_not_happened(start: Start) -> None:
+    driver = start("corosync")
+    driver.at("killed", step="commit", state="done")
+    driver.accept("key rotate", code=KILLED)
+    assert driver.run("recover", "--yes")["result"] == "done"
+
+
+def test_maintenance_mode_needs_no_flag_while_the_state_of_a_service_is_unknown(start: Start) -> None:
+    driver = start("promotable")
+    driver.cluster.nodes["node1"].has_silent_bmc = True
+    driver.disturb("node-dies:node1")
+    driver.settle()
+    assert driver.plan("maintenance", "on")["required_flags"] == []

@@ -153,9 +153,9 @@ def test_constraint_that_cannot_be_removed_is_left_to_recover(
     assert driver.refusal_codes("standby", "node1") == ["change-interrupted"]
     driver.cib_tool = None
     if options:  # the move has used up its interruption
-        driver.run("recover", *options, code=4)
+        driver.run("recover", "--yes", *options, code=4)
         options += ("--allow-pacemaker",)
-    assert driver.run("recover", *options)["result"] == result
+    assert driver.run("recover", "--yes", *options)["result"] == result
     assert (constraints(driver), driver.last_state) == ([], result)
     assert driver.cluster.hosts("db") == [node]
 
@@ -178,7 +178,7 @@ def test_recover_gives_up_a_move_whose_target_has_failed(driver: Driver) -> None
     retry_failed_start(driver)
     interrupt_move(driver)
     expect_prompt_release(driver)
-    assert driver.run("recover")["down_services"] == []
+    assert driver.run("recover", "--yes")["down_services"] == []
     assert constraints(driver) == []
 
 
@@ -204,7 +204,7 @@ def test_killed_standby_is_recovered_without_repeating_its_command(
         driver.at(lambda: driver.at("killed", request="simulate"), request="after-crm_attribute")
     driver.run("standby", "node2", *ALLOWED, code=KILLED)
     driver.settle()
-    driver.run("recover", *options)
+    driver.run("recover", "--yes", *options)
     assert (len(driver.cib_changes), "node2" in driver.standbys) == (changes, is_standby)
 
 
@@ -255,7 +255,7 @@ def test_cleanup_is_possible_during_an_interrupted_move(driver: Driver, node: st
     interrupt_move(driver)
     assert driver.run("cleanup", *ALLOWED)["result"] == "done"
     assert constraints(driver) == left
-    assert driver.run("recover")["result"] == ("undone" if node == "node3" else "done")
+    assert driver.run("recover", "--yes")["result"] == ("undone" if node == "node3" else "done")
     assert constraints(driver) == []
 
 

@@ -90,7 +90,7 @@ def test_recovery_restores_the_cluster_without_a_flag(
     driver.at("killed", step=step, state="running")
     driver.accept(f"failover-test --case {case}", code=KILLED)
     driver.settle()
-    assert driver.run("recover")["result"] == "undone"
+    assert driver.run("recover", "--yes")["result"] == "undone"
     assert (driver.last.plans[0].impact.started, driver.steps("done")) == (started, steps)
     assert (list(find_leftovers(driver.cluster, driver.layout)), driver.is_interrupted) == ([], False)
 

@@ -145,7 +145,7 @@ def test_addition_whose_device_was_edited_meanwhile_is_not_finished_but_can_be_r
     corrected = replace(added, parameters={**added.parameters, "ip": "10.9.0.9"})
     edit_by_hand(driver, FenceEdit((corrected,)) if edit == "address" else FenceEdit(removes=(added.name,)))
     assert driver.refusal_codes("recover") == ["fence-devices-edited"]
-    driver.run("recover", "--undo")
+    driver.run("recover", "--yes", "--undo")
     assert (state(driver), driver.is_interrupted) == (([], False, set()), False)
 
 
@@ -163,7 +163,7 @@ def test_addition_that_has_not_reached_the_cib_is_closed_without_disabling_fenci
     driver.cib_tool = lambda *_: TIMED_OUT
     driver.run(*ADD, password_file(tmp_path), "--yes", code=1)
     edit_by_hand(driver, FenceEdit((DeviceDefinition("other", "fence_bmc"),), enables=True))
-    driver.run("recover", "--undo")
+    driver.run("recover", "--yes", "--undo")
     assert (state(driver), driver.is_interrupted) == ((["other"], True, set()), False)
 
 

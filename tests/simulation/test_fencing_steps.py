@@ -83,7 +83,7 @@ def test_recovery_reports_and_records_its_true_result(
     before = driver.cib.config
     driver.at("killed", step=step, state="done")
     add(driver, KILLED)
-    assert (driver.run("recover", *flag.split())["result"], driver.last_state) == (result, result)
+    assert (driver.run("recover", "--yes", *flag.split())["result"], driver.last_state) == (result, result)
     after = driver.cib.config
     assert ('value="admin"' in driver.cluster.cib.sections) == (result == "done")
     assert after.is_fencing_enabled == (before.is_fencing_enabled or result == "done")

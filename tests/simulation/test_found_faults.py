@@ -81,3 +81,8 @@ def test_plan_announces_that_its_rollback_can_move_a_service_back() -> None:
 )
 def test_result_is_true_about_an_outage_that_it_could_not_observe(scenario: str) -> None:
     run_safely(scenario)
+
+
+def test_rollback_halts_before_a_service_returns_to_a_node_that_is_not_ready() -> None:
+    run = run_safely("preferred/member-remove/killed@41,becomes-unready:node1@between/undo+30/colleague")
+    assert any("readiness command" in invocation.last_message for invocation in run.workstation.invocations)

@@ -48,10 +48,6 @@ RISKS = {
         "maintenance/stop/killed@34,colleague-ends-maintenance@between/recover+30/colleague/first",
         {"missing outage"},
     ),
-    204203: (
-        "preferred/member-remove/killed@41,becomes-unready:node1@between/undo+30/colleague",
-        {"unannounced unready host"},
-    ),
 }
 """The scenario of each seed, and the invariants that it violates."""
 

@@ -83,7 +83,7 @@ def test_maintenance_mode_stays_set_while_node_is_missing(driver: Driver) -> Non
         driver.at(lambda: patch.setattr(Queries, "pacemaker", without_first_status), request="start-pacemaker")
         assert "node1" in restart(driver)["what"].partition("maintenance mode")[2]
     assert driver.is_in_maintenance
-    assert driver.run("recover")["result"] == "done"
+    assert driver.run("recover", "--yes")["result"] == "done"
     assert not driver.is_in_maintenance
 
 
@@ -143,7 +143,7 @@ def test_end_of_maintenance_mode_halts_and_recover_sets_it_again(driver: Driver)
 
     modes: list[bool] = []
     driver.at(lambda: modes.append(driver.is_in_maintenance), step=START, node="node2", state="done")
-    assert driver.run("recover")["result"] == "done"
+    assert driver.run("recover", "--yes")["result"] == "done"
     assert driver.last.plans[0].sets_maintenance
     assert (modes, driver.is_in_maintenance) == ([True], False)
 

@@ -1,12 +1,17 @@
-"""The removal of a node that runs services."""
+"""The removal of a node that runs services, of a dead node, and of the third node."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from tests.support.simulation.driver import Start
+from tests.support.simulation.driver import KILLED, Driver, Start
+from tests.support.simulation.layouts import LAYOUTS
 
 pytestmark = pytest.mark.root
+
+DECLARED = ("--allow-finding", "declared-dead")
 
 
 def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(start: Start) -> None:
@@ -27,3 +32,66 @@ def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(start: S
     assert driver.accept("member remove node1")["result"] == "done"
     assert hosts == [[], ["node2"]]
     assert "node1" not in driver.cluster.cib.nodes
+
+
+def lose_primary(start: Start, *, is_off: bool) -> Driver:
+    """Return a cluster that has lost node1 and cannot fence it. Unless it is off, only its daemons have died."""
+    driver = start("promotable")
+    node = driver.cluster.nodes["node1"]
+    node.has_silent_bmc = True
+    if is_off:
+        driver.disturb("node-dies:node1")
+    else:
+        driver.cluster.kill_corosync(node)
+    driver.settle()
+    return driver
+
+
+@pytest.mark.parametrize("line", ["remove node1 --dead", "remove node1", "replace node1 node4 --dead"])
+def test_unclean_node_that_answers_is_not_forgotten_with_any_flag(start: Start, line: str) -> None:
+    driver = lose_primary(start, is_off=False)
+    assert "node-alive" in driver.refusal_codes("member", *line.split())
+    driver.accept(f"member {line}", code=4)
+    assert "node1" in driver.cluster.cib.nodes
+
+
+def test_removal_of_a_dead_primary_needs_the_flags_of_a_declaration(start: Start) -> None:
+    driver = lose_primary(start, is_off=True)
+    plan = driver.plan("member", "remove", "node1", "--dead", code=4)
+    assert {"declared-dead", "data-loss"} <= {refusal["code"] for refusal in plan["refusals"]}
+    assert [service["effect"] for service in plan["impact"]["services"]] == ["starts"]
+    driver.accept("member remove node1 --dead")
+    driver.settle()
+    assert driver.cluster.hosts("db") == ["node2"]
+
+
+def test_recovery_of_a_removal_declares_the_node_dead_again(start: Start) -> None:
+    driver = start("promotable")
+    driver.disturb("node-dies:node3")
+    driver.settle()
+    driver.at("killed", step="commit", state="done")
+    driver.run("member", "remove", "node3", "--dead", "--yes", *DECLARED, code=KILLED)
+    assert driver.refusal_codes("recover") == ["declared-dead"]
+    driver.cluster.nodes["node3"].is_on = True
+    assert "node-alive" in driver.refusal_codes("recover", *DECLARED)
+
+
+@pytest.mark.parametrize(("layout", "has_two_node"), [("promotable", True), ("unfenced", False), ("corosync", False)])
+def test_two_remaining_nodes_get_two_node_only_with_fencing(start: Start, layout: str, has_two_node: bool) -> None:
+    driver = start(layout)
+    driver.run("member", "remove", "node3", "--yes", "--allow-harmless")
+    files = [driver.directory.read_conf(), driver.cluster.nodes["node1"].loaded_conf]
+    assert [b"two_node" in conf for conf in files] == [has_two_node] * 2
+
+
+def test_majority_rule_is_given_up_without_fencing_only_with_a_flag(start: Start) -> None:
+    driver = start("unfenced")
+    driver.accept("member remove node3")
+    conf = driver.directory.read_conf()
+    driver.directory.write_conf(conf.replace(b"quorum {", b"quorum {\n    two_node: 1"))
+    assert driver.refusal_codes("apply") == ["two-node-unfenced"]
+
+
+def test_removal_of_the_quorum_device_needs_a_flag_without_fencing(start: Start) -> None:
+    driver = start(replace(LAYOUTS["unfenced"], size=2, has_quorum_device=True))
+    assert "two-node-unfenced" in driver.refusal_codes("qdevice", "remove")

@@ -52,7 +52,7 @@ def test_reboot_outlasts_a_slow_operation(start: Start, flag: str, task: str) ->
     driver.cluster.pacemaker.faults.append(AgentFault(task, "node3", is_slow=True))
     driver.at("killed", request="after-crm_attribute")
     driver.accept("reboot node3", code=KILLED)
-    driver.run("recover", *flag.split())
+    driver.run("recover", "--yes", *flag.split())
     assert driver.cluster.pacemaker.is_idle
     assert "db" in driver.cluster.nodes["node3"].roles
 
@@ -69,9 +69,9 @@ def test_recovery_keeps_a_service_down_during_the_reboot_only_if_that_was_approv
     driver.at("killed", request="after-stop")
     driver.accept("reboot node1", code=KILLED)
     if is_planned:
-        driver.run("recover")
+        driver.run("recover", "--yes")
     else:
         confine_to_first_node(driver)
         assert "degraded" in driver.refusal_codes("recover")
-        driver.run("recover", "--undo")
+        driver.run("recover", "--yes", "--undo")
     assert (driver.cluster.hosts("db"), sum(driver.boots)) == (["node1"], int(is_planned))

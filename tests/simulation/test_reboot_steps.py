@@ -38,7 +38,7 @@ def test_recovery_announces_and_runs_only_what_is_left(
     driver.at("killed", request=moment)
     driver.accept(PATCH, code=KILLED)
     driver.settle()
-    outcome = driver.run("recover", *flag.split())
+    outcome = driver.run("recover", "--yes", *flag.split())
     impact = driver.last.plans[0].impact
     assert (list(impact.started), list(impact.restarted), impact.resets) == (started, restarted, ())
     assert [item.effect for item in impact.services] == (["switches-over"] if moment == "crm_attribute" else [])
@@ -66,7 +66,7 @@ def test_failed_command_keeps_the_node_out_until_it_has_succeeded(start: Start) 
         patch.setattr(Queries, "command_state", lambda *_: Reply(b"ended 0 100\n"))
         driver.accept(PATCH, code=1)
     assert (driver.steps("failed"), node.units, node.is_held("corosync")) == (["command"], {}, True)
-    driver.run("recover")
+    driver.run("recover", "--yes")
     assert_closed(driver, [1, 0, 0])
 
 
@@ -77,7 +77,7 @@ def test_recovery_waits_for_a_running_command_and_does_not_repeat_it(start: Star
     driver.at("killed", event="command-started")
     driver.accept(PATCH, code=KILLED)
     end = node.command_ends_at = driver.cluster.clock.now + 60
-    driver.run("recover", *flag.split())
+    driver.run("recover", "--yes", *flag.split())
     assert node.command_ends_at == end < node.units["corosync"]
     assert_closed(driver, [int(not flag), 0, 0])
 
@@ -92,7 +92,7 @@ def test_no_further_node_follows_one_that_does_not_boot(start: Start) -> None:
         node.is_broken = False
         driver.cluster.boot(node, 1)
     driver.settle()
-    driver.run("recover")
+    driver.run("recover", "--yes")
     assert len(driver.last.plans[0].impact.restarted) == 2
     assert_closed(driver, [1, 1, 1])
 

@@ -78,7 +78,7 @@ def test_recovery_runs_no_probe(driver: Driver, monkeypatch: pytest.MonkeyPatch,
     driver.accept(f"reboot node1 {PROBE} -o {report} --recovery-target 5m", code=KILLED)
     attempt = AsyncMock()
     monkeypatch.setattr(Prober, "_attempt", attempt)
-    assert driver.run("recover")["client_outage"] is None
+    assert driver.run("recover", "--yes")["client_outage"] is None
     found = json.loads(report.read_text())
     assert (attempt.called, found["target_result"]) == (False, "not-verified")
     assert found["probed"]["until"] < found["ended"]
@@ -98,7 +98,7 @@ def test_attempt_that_fails_while_corotui_is_dead_is_shown_and_reported(
         return Reply(b"ended 12 100\ndpkg: error\n" if node.command_ends_at == first else b"ended 15 0\nok\n")
 
     monkeypatch.setattr(Queries, "command_state", command_state)
-    driver.run("recover", *flag.split())
+    driver.run("recover", "--yes", *flag.split())
     assert "  dpkg: error" in driver.last.plans[0].sentences
     attempts = json.loads(report.read_text())["nodes"][0]["attempts"]
     assert ([attempt["exit_code"] for attempt in attempts], attempts[0]["output"]) == (codes, ["dpkg: error"])

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.simulation.driver import Start
+from tests.support.simulation.layouts import LAYOUTS
 from tests.support.stored_data import OUTPUTS
 
 pytestmark = pytest.mark.root
@@ -52,3 +55,13 @@ def test_first_start_without_the_last_primary_may_lose_data(start: Start, name: 
     driver.cluster.nodes["node1"].stored_data = OUTPUTS["stopped-primary"]
     driver.cluster.nodes["node2"].stored_data = OUTPUTS["stopped-standby"]
     assert ("data-loss" in driver.refusal_codes("start", name)) == needs_flag
+
+
+@pytest.mark.parametrize("line", ["start node2 node3", "apply --without node1"])
+def test_cold_start_of_redis_may_lose_data_only_while_a_node_is_absent(start: Start, line: str) -> None:
+    layout = LAYOUTS["promotable"]
+    driver = start(replace(layout, resources=layout.resources.replace("pgsqlms", "redis")))
+    driver.accept("stop")
+    plan = driver.plan("start")
+    assert ([service["effect"] for service in plan["impact"]["services"]], plan["required_flags"]) == (["starts"], [])
+    assert "data-loss" in driver.refusal_codes(*line.split())

@@ -12,6 +12,7 @@ from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.edit import remove_listed_node
 from corotui.directory.directory import Directory
+from corotui.engine.approve.approval import all_overrides, approve, required_flags
 from corotui.engine.approve.refusal import Override
 from corotui.engine.nodes.new_nodes import ManualStepKind
 from corotui.engine.record.journal import Journal
@@ -237,7 +238,13 @@ async def test_node_is_replaced_in_one_rollout(
         (machines["node3"].root / "running").unlink()
     await ring.members.propose_replacement("node3", NodeEntry(Node("node4", "10.0.0.4")), dead=dead)
     assert ring.state.member_edit.notes == ()  # the number of nodes is unchanged
-    assert (await rolled_out(ring)).status is RolloutStatus.DONE
+    if dead:
+        assert "node-alive" in [refusal.code for refusal in (await ring.rollout.plan()).refusals]
+        (await ring.shells.connections()).down = {"node3"}
+    plan = await planned_setup(ring)
+    assert required_flags(plan) == (("--allow-finding declared-dead",) if dead else ())
+    outcome = await ring.fixes.execute(approve(plan, all_overrides(plan), prompted=False), refresh=False)
+    assert outcome.status is RolloutStatus.DONE
     assert listed(directory) == [("node1", 1), ("node2", 2), ("node4", 4)]
     assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2", "node4"]
     assert machines["node4"].running

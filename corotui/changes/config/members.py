@@ -34,7 +34,7 @@ class MemberState(StrEnum):
     LEFT = "left"
     """corosync was stopped on the node, and corosync.conf and the authkey were renamed to prevent a restart."""
     DEAD = "dead"
-    """The node was removed without being contacted, so it may come back online with its old configuration."""
+    """The node was removed without being changed, so it may come back online with its old configuration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ class MemberChanges:
     leaving: tuple[LeavingNode, ...] = ()
     """The nodes that are removed before the remaining nodes are reconfigured."""
     dead: tuple[str, ...] = ()
-    """The nodes that are removed without being contacted, because they are permanently dead."""
+    """The nodes that are removed without being changed, because they are permanently dead."""
     absent: tuple[str, ...] = ()
     """The nodes that the rollout skips. The configuration change is recorded as pending for each skipped node."""
     gone: tuple[str, ...] = ()

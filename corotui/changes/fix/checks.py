@@ -3,31 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
-from corotui.cluster.finding import DECLARED_DEAD, PacemakerChange, Remedy, Severity
-from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missing, query_devices, query_qnetd_of
+from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
+from corotui.engine.declaration import Declaration, OtherSources, Remainder, check_declaration
 from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
 from corotui.monitor.data_at_stake import data_at_stake
-from corotui.monitor.liveness import LifeState, Liveness, Survivors, liveness_of
-from corotui.monitor.model import RingEvent
-from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes, unread_primary
 from corotui.stack.replication.stored import UnreadData, query_stored, read_copies, unread_copies
 
 _DIAGNOSE_AGAIN = "Run `corotui doctor` again."
-_POWER_LIMIT = 20.0
-"""Seconds for a fence device. That of a dead machine often does not answer, and the service is down meanwhile."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,14 +31,6 @@ class FixChecks:
     refusals: tuple[Refusal, ...] = ()
     risks: tuple[StackRisk, ...] = ()
     data: tuple[DataImpact, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class OtherSources:
-    """How to read what is not on the nodes."""
-
-    read_history: Callable[[], Sequence[RingEvent]]
-    query_qnetd: QnetdQuery
 
 
 async def check_remedies(
@@ -57,7 +43,7 @@ async def check_remedies(
     if not (dead or released or rebuilds):
         return FixChecks()
     stack = stack_of(situation.inputs.snapshots)
-    readings = await query_stored(shells, assumed.databases, assumed.all_names)
+    readings = await query_stored(shells, assumed.databases if released or rebuilds else (), assumed.all_names)
     stored = read_copies(readings)
     problems = list(data_problems(stored, promoted_nodes(stack.status)))
     refusals = list(_refuse_releases(released, unread_copies(readings), problems))
@@ -67,15 +53,24 @@ async def check_remedies(
         for remedy in rebuilds
     ]
     held = [item for item in stored if item.node in released and item.node in item.database.held_nodes]
-    may_promote = bool(dead) or any(unread_primary(item, stored) for item in held)
+    if dead:
+        declaration = await _check_dead([assumed.own_name(name) for name in dead], situation, shells, assumed, sources)
+        return FixChecks((*refusals, *declaration.refusals), declaration.risks, (*data, *declaration.data))
+    may_promote = any(unread_primary(item, stored) for item in held)
     if may_promote and stack.status is not None and stack.cib is not None:
         history = await asyncio.to_thread(sources.read_history)
         data += data_at_stake(stack.status, stack.cib, stored, history)
-    if not dead:
-        return FixChecks(tuple(refusals), data=tuple(data))
-    lives = await _check_lives([assumed.own_name(name) for name in dead], situation, shells, assumed, sources)
-    refusals += [_refuse_declaration(life) for life in lives if not life.may_be_declared_dead]
-    return FixChecks(tuple(refusals), (_declared_dead(lives),), tuple(data))
+    return FixChecks(tuple(refusals), data=tuple(data))
+
+
+async def _check_dead(
+    names: Sequence[str], situation: Situation, shells: Shells, assumed: Assumptions, sources: OtherSources
+) -> Declaration:
+    expected = situation.current.expected
+    node_ids = {name: node_id for node_id, name in expected.names.items()} if expected else {}
+    inputs = situation.inputs
+    remainder = Remainder(situation.current, stack_of(inputs.snapshots), inputs.target_summary, assumed)
+    return await check_declaration({name: node_ids.get(name) for name in names}, remainder, shells, sources)
 
 
 def nodes_of(remedies: Sequence[Remedy], change: PacemakerChange) -> tuple[str, ...]:
@@ -110,41 +105,3 @@ def _refuse_rebuilds(
         if (remedy.rebuilds, remedy.node) not in needed:
             what = f"{remedy.rebuilds} on {remedy.node} is no longer a stopped instance that needs the primary's data."
             yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
-
-
-async def _check_lives(
-    names: Sequence[str], situation: Situation, shells: Shells, assumed: Assumptions, sources: OtherSources
-) -> list[Liveness]:
-    views = situation.current.nodes
-    expected = situation.current.expected
-    node_ids = {name: node_id for node_id, name in expected.names.items()} if expected else {}
-    links = situation.inputs.target_summary.addresses
-    addresses = {name: list(links.get(node_ids.get(name, 0), {}).values()) for name in names}
-    probes, devices, qnetd = await asyncio.gather(
-        probe_missing(addresses, shells, assumed.all_names, assumed.pacemaker, _POWER_LIMIT),
-        query_devices(shells, views),
-        query_qnetd_of(views, sources.query_qnetd),
-    )
-    survivors = Survivors(views, len(links), devices, qnetd)
-    return [liveness_of(name, node_ids.get(name), probes[name], survivors) for name in names]
-
-
-def _refuse_declaration(life: Liveness) -> Refusal:
-    if life.state is LifeState.UNREAD:
-        return Refusal(CHECK_FAILED, life.objection, next_step=_DIAGNOSE_AGAIN)
-    next_step = f"Power the node off or bring it back into the cluster. {_DIAGNOSE_AGAIN}"
-    return Refusal("node-alive", life.objection, next_step=next_step)
-
-
-def _declared_dead(lives: Sequence[Liveness]) -> StackRisk:
-    names = [life.node for life in lives]
-    off = [life.node for life in lives if life.state is LifeState.OFF]
-    unverified = [name for name in names if name not in off]
-    sentences = []
-    if off:
-        sentences.append(f"The fence device reports {format_list(off)} as off.")
-    if unverified:
-        sentences.append(f"You must power off {format_list(unverified)} first. corotui cannot do or verify that.")
-    sentences.append(STILL_RUNNING_RISK)
-    advice = f"Make sure that nothing powers {format_list(names)} on while the network is broken."
-    return StackRisk(DECLARED_DEAD, Severity.ERROR, " ".join(sentences), advice)

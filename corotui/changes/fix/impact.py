@@ -9,12 +9,13 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from corotui.changes.fix.checks import OtherSources, check_remedies, nodes_of
+from corotui.changes.fix.checks import check_remedies, nodes_of
 from corotui.classes import dataclass
 from corotui.cluster.finding import SECOND_INSTANCES, Finding, PacemakerChange, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.engine.approve.refusal import Refusal
+from corotui.engine.declaration import OtherSources
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.prediction import Predictor, failed_simulation

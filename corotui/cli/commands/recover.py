@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from dataclasses import replace
 from functools import partial
 
 from corotui.changes.config.execute.forget import ForgetPlan
@@ -51,14 +50,13 @@ async def _prepare_recovery(workflow: Workflow, args: argparse.Namespace, out: O
             out.data("Nothing to recover.")
         return Change(plan, recovery.execute, "")
     print_text(out, describe_plan(plan, plan.summary, plan.warnings))
-    return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=plan.takeover is not None)
+    return Change(plan, recovery.execute, PROCEED, plan.inherited)
 
 
 async def _prepare_device(
     workflow: Workflow, args: argparse.Namespace, out: Output, request: DeviceRequest
 ) -> Change[QdevicePlan]:
-    change = await prepare_device(workflow, out, request, show=args.dry_run or not out.json)
-    return replace(change, needs_yes=False)
+    return await prepare_device(workflow, out, request, show=args.dry_run or not out.json)
 
 
 async def _prepare_forget(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[ForgetPlan]:

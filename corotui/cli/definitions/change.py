@@ -188,7 +188,7 @@ def _add_member_replace(parser: Parser) -> None:
     add_directory(replace)
     add_change_options(replace)
     replace.add_argument("replaced", metavar="OLD", help="name of the node to remove")
-    add_flag(replace, "--dead", help="the old node is permanently down; do not contact it")
+    add_flag(replace, "--dead", help="the old node is permanently down; refused if it shows a sign of life")
     replace.add_argument("host", metavar="[NAME=][USER@]HOST[:PORT]", help="SSH destination of the new node")
     replace.set_defaults(inventory=None, group=None)
     _add_new_node_options(replace)
@@ -201,7 +201,8 @@ def _add_member_remove(parser: Parser) -> None:
         description=f"""Stops and disables corosync on the node and renames its corosync.conf and authkey. Then the
 configuration of the other nodes is updated.
 
-Use --dead for nodes that are permanently down. These nodes are not contacted, and several can be removed together.
+Use --dead for nodes that are permanently down. Several can be removed together. Pacemaker then starts their resources
+elsewhere, so this is refused if a node shows a sign of life. A script needs --allow-finding declared-dead.
 
 {APPROVAL}""",
         examples={
@@ -212,7 +213,7 @@ Use --dead for nodes that are permanently down. These nodes are not contacted, a
     remove.usage = "%(prog)s [options] [DIR] NODE [NODE ...]"
     add_directory(remove)
     add_change_options(remove)
-    add_flag(remove, "--dead", help="the nodes are permanently down; do not contact them")
+    add_flag(remove, "--dead", help="the nodes are permanently down; refused if one shows a sign of life")
     remove.add_argument("node", metavar="NODE", help="name of the node to remove; with --dead, one or more names")
     remove.add_argument("others", metavar="NODE", nargs="*", help=argparse.SUPPRESS)
     add_flag(
@@ -511,9 +512,9 @@ A change from another cluster directory is taken over from its record on the nod
 a change of the quorum device, and a reboot whose command contains a password need their own directory. From another
 one, they can only be closed with --forget.
 
-On a terminal, the command shows its plan and prompts for confirmation. Without a terminal, only --forget and a takeover
-need --yes. A harm that was accepted with the change needs no --allow-* flag, unless it is a reset, an unknown impact,
-or an outage or data loss that has happened already. Any other harm requires confirmation or the matching flag.
+The command shows its plan and prompts for confirmation. Without a terminal, it needs --yes. A harm that was accepted
+with the change needs no --allow-* flag until it has happened. A reset, an unknown outcome, a declaration of death and
+any other harm require confirmation or the matching flag.
 
 Use --forget if the change can be neither finished nor rolled back, for example because a node is permanently down. It
 shows the state of each node, prompts for confirmation and closes the change in the journal. No node is changed.""",
@@ -529,5 +530,5 @@ def recover(parser: Parser) -> None:
     add_flag(mode, "--undo", help="roll back the change even if it could be finished")
     add_flag(mode, "--forget", help="close the change and leave the nodes as they are")
     parser.add_argument("--why", default="", metavar="TEXT", help="with --forget, the reason to record in the journal")
-    add_confirmation_options(parser, "do not prompt for confirmation; required only for --forget and for a takeover")
+    add_confirmation_options(parser)
     add_impact_overrides(parser)

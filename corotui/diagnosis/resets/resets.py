@@ -9,7 +9,7 @@ from corotui.diagnosis.resets.model import NodeStack, Stack
 from corotui.diagnosis.resets.proxmox import WATCHDOG_TIMEOUT
 from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.resets.transition import CorosyncSettings, Stop, Transition
-from corotui.stack.pacemaker.fencing import Coverage, CoverageKind, fence_coverage
+from corotui.stack.pacemaker.fencing import Coverage, CoverageKind, failing_devices, fence_coverage
 
 
 def predict_resets(stack: Stack, transition: Transition) -> tuple[Reset, ...]:
@@ -183,6 +183,22 @@ def pacemaker_name(stack: Stack, transition: Transition, node: str) -> str:
     node_id = transition.after.node_ids.get(node)
     known = stack.cib.node_names if stack.cib else {}
     return stack.of(node).pacemaker_name or known.get(node_id or 0, node)
+
+
+def unfenceable_nodes(stack: Stack, settings: CorosyncSettings) -> tuple[str, ...]:
+    """Return the nodes of a corosync.conf that its other nodes cannot fence. Without Pacemaker, these are all nodes."""
+    cib = stack.cib
+    if cib is None:
+        return tuple(settings.node_ids)
+    names = {node: cib.node_names.get(node_id, node) for node, node_id in settings.node_ids.items()}
+    failed = failing_devices(stack.status)
+    unfenceable = []
+    for node, name in names.items():
+        others = [other for other in names.values() if other != name]
+        coverage = fence_coverage(cib, name, stack.status, executors=others, failed=failed)
+        if coverage.kind in (CoverageKind.NONE, CoverageKind.FENCING_DISABLED):
+            unfenceable.append(node)
+    return tuple(unfenceable)
 
 
 def coverage_of(stack: Stack, transition: Transition, node: str) -> Coverage:

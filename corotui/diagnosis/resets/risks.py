@@ -8,7 +8,13 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
 from corotui.diagnosis.resets.consequences import ResetReason, StackRisk
 from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.resets import coverage_of, device_outlasts_watchdog, predict_resets, unclean_nodes
+from corotui.diagnosis.resets.resets import (
+    coverage_of,
+    device_outlasts_watchdog,
+    predict_resets,
+    unclean_nodes,
+    unfenceable_nodes,
+)
 from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.resets.transition import CorosyncSettings, Transition
 from corotui.stack.facts.pmxcfs import PmxcfsState
@@ -31,6 +37,7 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[StackRisk, .
         existing.add("sbd-quorum-device")  # reported as a reset
     return (
         *(risk for risk in find_risks(stack, transition.after) if risk.code not in existing),
+        *_unfenced_two_node(stack, transition),
         *_changed_timeouts(stack, transition),
         *_blocked_services(stack, transition),
         *_pmxcfs_risks(stack, transition),
@@ -48,6 +55,24 @@ def _vote_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]
     elif settings.node_votes and settings.node_votes % 2 == 0 and not has_tie_breaker:
         message = f"With {settings.node_votes} votes and diskless SBD, an even network split resets all nodes."
         yield StackRisk("sbd-even-votes", Severity.ERROR, message, advice)
+
+
+def _unfenced_two_node(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
+    """Until two_node is set, quorum keeps one side of a split from running the resources. Then only fencing does."""
+    before = transition.before
+    if before is None or before.two_node or not transition.after.two_node:
+        return
+    # A single node that gets a partner has no quorum rule to give up.
+    if len(before.node_ids) < 2 or stack.cib is None or not stack.cib.agents:
+        return
+    if names := unfenceable_nodes(stack, transition.after):
+        yield StackRisk(
+            "two-node-unfenced",
+            Severity.ERROR,
+            f"The change sets two_node, but {format_list(names)} cannot be fenced. After a network split, both nodes "
+            "could run the same resources.",
+            "Set up fencing first, with `corotui fencing add`.",
+        )
 
 
 def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[StackRisk]:

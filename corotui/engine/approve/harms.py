@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from enum import StrEnum
 
@@ -41,7 +41,7 @@ class HarmKind(StrEnum):
 DOWNTIME = (HarmKind.OUTAGE, HarmKind.LASTING_OUTAGE, HarmKind.INTERRUPTION)
 DATA_HARMS = (HarmKind.DATA_LOSS, HarmKind.UNKNOWN_DATA)
 _USED_UP = (*DOWNTIME, *DATA_HARMS, HarmKind.WAITING_WRITES)
-"""The other kinds hold for the whole change: its plan lists each reset, and its rollback repeats a loss of quorum."""
+"""The other kinds hold for the whole change: its plan lists each reset, and a rollback repeats a loss of quorum."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,10 +85,10 @@ class Accepted:
                     break
         return Accepted(tuple(unused), tuple(begun) or self.begun)
 
-    def for_recovery(self, impact: Impact) -> Accepted:
-        """Return what a recovery with this impact inherits."""
+    def for_recovery(self, impact: Impact, used: Collection[HarmKind] = ()) -> Accepted:
+        """Return what a recovery with this impact inherits. The kinds in `used` are used up."""
         # A recovery may reset a node for another reason, and what is unknown now is not what was unknown then.
-        unused = [harm for harm in self.unused if harm.kind not in (HarmKind.RESET, HarmKind.UNKNOWN)]
+        unused = [harm for harm in self.unused if harm.kind not in (HarmKind.RESET, HarmKind.UNKNOWN, *used)]
         places = {service.service: service.sources for service in impact.services}
         unmoved = [harm for harm in self.begun if places.get(harm.subject) == harm.place]
         return Accepted((*unused, *unmoved))

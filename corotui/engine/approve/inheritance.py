@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -18,9 +18,12 @@ _NEED_PACEMAKER_FLAG = (*DOWNTIME, HarmKind.WAITING_WRITES, HarmKind.INSTANCE_ST
 _UNCOUNTED = 1000
 
 
-def with_inheritance(plan: RecoveryPlan, saved: Mapping[str, object]) -> RecoveryPlan:
-    """Return the plan with what it inherits from a run in this directory's journal. Never pass a node's record."""
-    accepted = _read_accepted(saved).for_recovery(plan.impact)
+def with_inheritance(plan: RecoveryPlan, saved: Mapping[str, object], used: Collection[HarmKind] = ()) -> RecoveryPlan:
+    """Return the plan with what it inherits from a run in this directory's journal. Never pass a node's record.
+
+    `used` are the harms that the run may have caused, although the guard does not count them.
+    """
+    accepted = _read_accepted(saved).for_recovery(plan.impact, used)
     missing = {harm.kind for harm in harms_of(plan.impact) if not accepted.covers(harm)}
     checks = set()
     if accepted.covers(Harm(HarmKind.QUORUM_LOSS)):
@@ -35,7 +38,7 @@ def with_inheritance(plan: RecoveryPlan, saved: Mapping[str, object]) -> Recover
         findings.add(NO_SUCCESSOR)
     needed = all_overrides(plan)
     overrides = Overrides(needed.checks.intersection(checks), needed.findings.intersection(findings))
-    return replace(plan, inherited=plan.inherited | overrides, unused=accepted.unused)
+    return replace(plan, inherited=overrides, unused=accepted.unused)
 
 
 def _read_accepted(saved: Mapping[str, object]) -> Accepted:

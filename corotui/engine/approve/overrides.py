@@ -24,6 +24,7 @@ from corotui.stack.pacemaker.data_loss import describe_data
 QUORUM_LOSS = "quorum"
 """The refusal code that is used when a plan would make the cluster lose quorum."""
 DATA_LOSS = "data-loss"
+OUTCOME_UNKNOWN = "outcome-unknown"
 NO_SUCCESSOR = "no-successor"
 SHUTDOWN_BLOCKED = "shutdown-blocked"
 """The code of the refusal, and of the risk, that Pacemaker cannot stop a resource on a node that shuts down."""
@@ -81,6 +82,14 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
         if not any(later.code == risk.code for later in risks[number:]):  # one flag accepts all risks with its code
             next_step += f" To accept the risk, use --allow-finding {risk.code}."
         yield Refusal(risk.code, risk.message, next_step=next_step, override=Override.FINDING)
+    # The flag for an unknown impact, and that for a reset, already accept whatever follows for the services.
+    if impact.unknown_outcomes and not impact.is_unknown and not impact.resets:
+        yield Refusal(
+            OUTCOME_UNKNOWN,
+            f"corotui cannot predict what would happen to {format_list(impact.unknown_outcomes, most=6)}.",
+            next_step=f"Run `corotui doctor` to see why. To accept the risk, use --allow-finding {OUTCOME_UNKNOWN}.",
+            override=Override.FINDING,
+        )
     if losses := [f"{describe_data(item)}." for item in impact.data if item.may_lose_data]:
         next_step = f"Run `corotui status` to see the replication. To accept the risk, use --allow-finding {DATA_LOSS}."
         yield Refusal(DATA_LOSS, " ".join(losses), next_step=next_step, override=Override.FINDING)

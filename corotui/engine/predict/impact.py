@@ -150,7 +150,9 @@ class ServiceImpact:
     until: tuple[str, ...] = ()
     """The nodes whose return ends the outage. Empty if there is no outage, or if no node's return ends it."""
     lacks_primary: bool = False
-    """True if the service stays down although instances keep running, because none can be promoted."""
+    """True if instances run afterwards, but none is promoted. After a start, the agent decides that later."""
+    stays_unknown: bool = field(default=False, metadata=NOT_STORED)
+    """True if the effect is unknown only because the service's present state is, and Pacemaker will leave it alone."""
     writes_wait: bool = False
     """True if the service may have too few synchronous standbys during the change or after it."""
     is_wait_unknown: bool = field(default=False, metadata=NOT_STORED)
@@ -187,6 +189,8 @@ def worst_impacts(impacts: Iterable[ServiceImpact]) -> tuple[ServiceImpact, ...]
         known = worst.setdefault(impact.service, impact)
         if ranks.index(impact.effect) < ranks.index(known.effect):
             worst[impact.service] = impact
+        elif known.stays_unknown and impact.effect is not ServiceEffect.KEEPS_RUNNING:
+            worst[impact.service] = replace(known, stays_unknown=impact.stays_unknown)
     return tuple(worst.values())
 
 
@@ -264,6 +268,12 @@ class Impact:
     def is_unknown(self) -> bool:
         """True if something that the prediction of resets and resources needs could not be read."""
         return any(risk.code == IMPACT_UNKNOWN for risk in self.risks)
+
+    @property
+    def unknown_outcomes(self) -> tuple[str, ...]:
+        """The services that the change may affect in a way that could not be predicted."""
+        unknown = [service for service in self.services if service.effect is ServiceEffect.UNKNOWN]
+        return tuple(service.service for service in unknown if not service.stays_unknown)
 
     @property
     def spares_services(self) -> bool:

@@ -150,6 +150,8 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
                 return f"{{}} will {state} {until}."
             reason = ", because no remaining node can take over" if impact.removed else ""
             return f"{{}} will {state} after the change{reason}."
+        case ServiceEffect.UNKNOWN if service.stays_unknown:
+            return "The state of {} is unknown, and Pacemaker will take no action on it."
         case ServiceEffect.UNKNOWN:
             return "The outcome for {} is unknown."
         case ServiceEffect.INTERRUPTED:
@@ -159,6 +161,8 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return f"{{}} will switch over{target}, which interrupts clients.{_describe_waiting(service, impact)}"
         case ServiceEffect.RESTARTS:
             return f"{{}} will restart{on_place}, which interrupts clients.{_describe_waiting(service, impact)}"
+        case ServiceEffect.STARTS if service.lacks_primary:
+            return "{} will start, and will be available once its agent has chosen a primary."
         case ServiceEffect.STARTS:
             return f"{{}} will start{on_place}."
         case ServiceEffect.ALREADY_DOWN if any(action.kind is ActionKind.START for action in impact.actions):

@@ -34,7 +34,7 @@ from corotui.engine.predict.impact import (
     worst_impacts,
 )
 from corotui.engine.predict.impact_text import describe_actions
-from corotui.engine.predict.resets import ChangeContext, covers_all_nodes, stack_of
+from corotui.engine.predict.resets import ChangeContext, covers_all_nodes, stack_of, unclean_among
 from corotui.engine.predict.service_impacts import simulated_impacts, untouched_impacts
 from corotui.engine.predict.stages import Stage, stages_of
 from corotui.engine.predict.takeovers import (
@@ -94,7 +94,10 @@ class Predictor:
         if is_quorate_after is None:
             is_quorate_after = self.impact.quorum.effect not in (QuorumEffect.LOST, QuorumEffect.ABSENT)
         starts = context.pacemaker_starts
-        return stages_of(self.impact, context.order, self._running, starts, is_quorate_after=is_quorate_after)
+        stages = stages_of(self.impact, context.order, self._running, starts, is_quorate_after=is_quorate_after)
+        if forgotten := unclean_among(stack_of(context.snapshots), context.forgotten_ids):
+            stages.append(Stage(forgotten=forgotten))
+        return stages
 
     @cached_property
     def _running(self) -> list[str]:
@@ -235,6 +238,7 @@ class Predictor:
             scenario = Scenario(
                 stopping=self._named(stage.stopping),
                 starting=starting,
+                fenced=stage.forgotten,
                 unseen=self._unseen(cib) if stage.is_cold_start else (),
                 quorum=stage.quorum,
                 loses_tickets=stage.is_cold_start,
@@ -339,7 +343,7 @@ class Predictor:
         status = stack.status
         services = list(simulated or ())
         if simulated is None and status is not None:
-            services += untouched_impacts(status)
+            services += untouched_impacts(status, ends_maintenance=self.context.uses_maintenance)
         is_unsimulated = simulated is None and bool(self.stages) and not (status and status.maintenance)
         # The scheduler does not know that a watchdog will reset a node, or that DLM will have it fenced.
         fenced = {action.node for action in impact.actions if action.kind is ActionKind.FENCE}

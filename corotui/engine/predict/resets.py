@@ -64,6 +64,8 @@ class ChangeContext:
     changes_settings: bool = False
     """True if the change reloads corosync or edits Pacemaker's settings, even if its impact does not show that."""
     ready_commands: Mapping[str, str] = field(default_factory=dict)
+    forgotten_ids: tuple[int, ...] = ()
+    """The IDs of the dead nodes that the change deletes from Pacemaker."""
 
     @property
     def typical_snapshot(self) -> NodeSnapshot | None:
@@ -77,6 +79,14 @@ class ChangeContext:
 def stack_of(snapshots: Mapping[str, NodeSnapshot]) -> Stack:
     """Return the stack of the nodes in these snapshots."""
     return Stack({name: snapshot.stack for name, snapshot in snapshots.items()})
+
+
+def unclean_among(stack: Stack, node_ids: Collection[int | None]) -> tuple[str, ...]:
+    """Return the Pacemaker names of those of these nodes on which resources may run without Pacemaker's control."""
+    if stack.status is None or stack.cib is None:
+        return ()
+    names = [name for node_id, name in stack.cib.node_names.items() if node_id in node_ids]
+    return tuple(node.name for node in stack.status.nodes if node.unclean and node.name in names)
 
 
 def pacemaker_starts(nodes: Sequence[NodePlan]) -> tuple[str, ...]:

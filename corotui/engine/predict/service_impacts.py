@@ -93,7 +93,8 @@ def simulated_impacts(
         if final is None:  # a resource that was removed from the configuration, and has now stopped
             continue
         if final.state is ServiceState.UNKNOWN:
-            impacts.append(ServiceImpact(service.name, ServiceEffect.UNKNOWN))
+            stays_unknown = service.state is ServiceState.UNKNOWN and not _is_acted_on(service, simulations)
+            impacts.append(ServiceImpact(service.name, ServiceEffect.UNKNOWN, stays_unknown=stays_unknown))
         elif service.is_working and final.is_working:
             impacts.append(_passing_impact(service, results))
         elif service.is_working and not service.main.orphaned:
@@ -102,10 +103,25 @@ def simulated_impacts(
             impacts.append(ServiceImpact(service.name, ServiceEffect.STAYS_DOWN, (), until, final.has_only_standbys))
         elif final.is_working:
             impacts.append(ServiceImpact(service.name, ServiceEffect.STARTS, _place(final)))
+        elif final.state is ServiceState.DOWN and is_cold:
+            impacts.append(_cold_start_impact(final))
         elif final.state is ServiceState.DOWN:
-            effect = ServiceEffect.UNKNOWN if is_cold else ServiceEffect.ALREADY_DOWN
-            impacts.append(ServiceImpact(service.name, effect))
+            impacts.append(ServiceImpact(service.name, ServiceEffect.ALREADY_DOWN))
     return tuple(_with_counts(impact, results) for impact in impacts)
+
+
+def _is_acted_on(service: PacemakerService, simulations: Sequence[Simulation]) -> bool:
+    names = {resource.name for resource in (*service.resources, *service.implicit)}
+    return any(action.resource in names for simulation in simulations for action in simulation.actions)
+
+
+def _cold_start_impact(final: PacemakerService) -> ServiceImpact:
+    """Return the outcome for a service that is still down when the simulation of a cold start ends."""
+    if not final.main.managed:  # it may have kept running without Pacemaker, which only the probes will show
+        return ServiceImpact(final.name, ServiceEffect.UNKNOWN, stays_unknown=True)
+    if final.has_only_standbys:
+        return ServiceImpact(final.name, ServiceEffect.STARTS, lacks_primary=True)
+    return ServiceImpact(final.name, ServiceEffect.ALREADY_DOWN)
 
 
 def _with_counts(impact: ServiceImpact, results: Sequence[_StageResult]) -> ServiceImpact:
@@ -149,12 +165,15 @@ def _place(service: PacemakerService) -> tuple[str, ...]:
     return tuple(sorted(service.main.promoted or service.main.working))
 
 
-def untouched_impacts(status: Pacemaker) -> Iterator[ServiceImpact]:
-    """Yield the outcome for each service in a change during which Pacemaker takes no action."""
+def untouched_impacts(status: Pacemaker, *, ends_maintenance: bool) -> Iterator[ServiceImpact]:
+    """Yield the outcome for each service in a change during which Pacemaker takes no action.
+
+    With `ends_maintenance`, Pacemaker acts afterwards on whatever it has found.
+    """
     for service in status.services:
         if service.is_working:
             yield ServiceImpact(service.name, ServiceEffect.KEEPS_RUNNING)
         elif service.state is ServiceState.DOWN:
             yield ServiceImpact(service.name, ServiceEffect.ALREADY_DOWN)
         elif service.state is ServiceState.UNKNOWN:
-            yield ServiceImpact(service.name, ServiceEffect.UNKNOWN)
+            yield ServiceImpact(service.name, ServiceEffect.UNKNOWN, stays_unknown=not ends_maintenance)

@@ -22,6 +22,8 @@ class Stage:
     """Whether the cluster has quorum from this stage on, or None if that does not change."""
     is_cold_start: bool = False
     """True if Pacemaker is not running on any node before this stage, so it has forgotten the cluster's state."""
+    forgotten: tuple[str, ...] = ()
+    """The Pacemaker names of unclean nodes that are deleted. Pacemaker then acts as if they had been fenced."""
 
 
 def stages_of(

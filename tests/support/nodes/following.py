@@ -14,7 +14,7 @@ from corotui.cli import exit_codes
 from corotui.practice import PracticeCluster, execute
 
 _FLAGS = {"pacemaker": ("--allow-pacemaker",), "reset": ("--allow-reset",), "quorum": ("--allow-quorum-loss",)}
-_FINDINGS = ("data-loss", "declared-dead")
+_FINDINGS = ("data-loss", "declared-dead", "outcome-unknown")
 _STEP_LIMIT = 600
 
 

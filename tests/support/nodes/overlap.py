@@ -126,9 +126,9 @@ def check_overlap(practice: PracticeCluster, runs: tuple[Run, Run], counts: Coun
         directory = Directory.open(run.operator.path)
         if interrupted_rollout(directory):
             opened += 1
-            corotui("recover", directory.path)
+            corotui("recover", "--yes", directory.path)
             if interrupted_rollout(directory):
-                corotui("recover", directory.path, "--undo")
+                corotui("recover", "--yes", directory.path, "--undo")
             stuck += bool(interrupted_rollout(directory))
     refused = [run for run in runs if run.code == 4]
     counts["mixed"] += mixed
@@ -181,7 +181,7 @@ def seconds_locked_out(
 
     run = Run(first, on_event=on_event)
     run.execute()
-    corotui("recover", first.path)
+    corotui("recover", "--yes", first.path)
     assert not run.reported_success, run.events[-1]
     assert not interrupted_rollout(Directory.open(first.path))
     return began[-1] - began[0]

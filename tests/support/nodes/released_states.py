@@ -96,7 +96,7 @@ def main(name: str, out: Path) -> None:
 
     interrupt(directory, step("commit", "done", "node2"), signal.SIGKILL)
     copy_directory(directory, out / "first-killed")
-    printed["recover"] = documents("recover", directory, "--undo")
+    printed["recover"] = documents("recover", "--yes", directory, "--undo")
 
     printed["apply"] = documents("apply", directory, "--yes")
     wait_until_healthy(directory)
@@ -126,11 +126,11 @@ def main(name: str, out: Path) -> None:
 
     interrupt(directory, step("commit", "running", "node3"), signal.SIGKILL)
     copy_directory(directory, out / "killed-commit")
-    corotui("recover", directory)
+    corotui("recover", "--yes", directory)
     edit(directory, "join: 70")
     interrupt(directory, step("start", "running", "node3"), signal.SIGKILL)
     copy_directory(directory, out / "killed-start")
-    corotui("recover", directory)
+    corotui("recover", "--yes", directory)
 
     (out / "printed").mkdir()
     for words, lines in printed.items():

@@ -30,6 +30,7 @@ from corotui.changes.config.execute.transaction import (
 )
 from corotui.changes.config.members import MemberRegistry
 from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.forgotten_nodes import Removal, check_removal, with_declaration
 from corotui.changes.config.plan.members import describe_pending_changes, with_member_changes
 from corotui.changes.config.plan.recovery import (
     RemainingWork,
@@ -38,7 +39,6 @@ from corotui.changes.config.plan.recovery import (
     refuse_package_rollback,
     refuse_stopped_reloads,
     rollback_impact,
-    rollback_overrides,
     stranded_nodes,
 )
 from corotui.changes.config.plan_json import plan_from_json
@@ -48,11 +48,12 @@ from corotui.changes.config.proxmox.database import recovery_merge, refuse_merge
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_if_changed
+from corotui.engine.approve.harms import HarmKind
 from corotui.engine.approve.inheritance import with_inheritance
-from corotui.engine.approve.overrides import NO_OVERRIDES
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.change import Ending, LockedChange, run_change
+from corotui.engine.declaration import ONLY_NODES, OtherSources
 from corotui.engine.nodes.node_plan import ABSENT, NodePlan
 from corotui.engine.nodes.snapshot import NodeSnapshot, take_snapshot, take_snapshots
 from corotui.engine.observe.supervision import Supervisor
@@ -63,6 +64,7 @@ from corotui.engine.predict.resets import stack_of
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import (
     COMMIT,
+    LEAVE,
     RESOURCES,
     SEE_DIFFERENCES,
     START,
@@ -80,11 +82,16 @@ from corotui.monitor import query as ring_query
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes
 from corotui.stack.facts.pmxcfs_merge import Merge
 
+_UNDO_REMOVAL = "Run `corotui recover` when the node is known to be off, or `corotui recover --undo` to keep it."
 
-async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = False) -> RecoveryPlan:
+
+async def plan_recovery(
+    shells: Shells, directory: Directory, *, undo: bool = False, sources: OtherSources = ONLY_NODES
+) -> RecoveryPlan:
     """Return what `recover` would do. Changes nothing.
 
-    The change is rolled back if `undo` is set or if its own rollback had begun. Otherwise it is finished.
+    The change is rolled back if `undo` is set or if its own rollback had begun. Otherwise it is finished. `shells` also
+    covers the dead nodes that the change removes.
     """
     with Journal(directory) as journal:
         record = journal.unfinished_run()
@@ -106,7 +113,6 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     if not snapshots:  # all nodes would seem to be stopped
         answers.raise_all()
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
-    inherited = rollback_overrides(plan, ring) if action is RecoveryAction.ROLL_BACK else NO_OVERRIDES
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
     status = stack_of(snapshots).status
@@ -126,9 +132,9 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     sets_maintenance = bool(plan.kept_resources) and bool(work.impact.restarted) and can_detach
     if sets_maintenance:
         work = remaining(is_unmanaged=True)
-    context = work.context
-    if action is RecoveryAction.FINISH:  # no flag skips a readiness command, so it must not block a rollback
-        context = replace(context, ready_commands=directory.read_cluster().ready_commands)
+    context = replace(work.context, ready_commands=directory.read_cluster().ready_commands)
+    dead = {name: plan.removed_ids.get(name) for name in plan.members.dead if action is RecoveryAction.FINISH}
+    context = replace(context, forgotten_ids=tuple(node_id for node_id in dead.values() if node_id is not None))
     predictor = Predictor(work.impact, context, plan.node_names)
     prediction = await (predictor.predict_held_maintenance(nodes) if is_held else predictor.predict(nodes))
     impact = predictor.impact_with(prediction)
@@ -147,6 +153,12 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
             refusals += refuse_key_rollback(plan, snapshots)
     elif action is RecoveryAction.FINISH:
         refusals = refuse_stopped_reloads(plan, snapshots)
+    if dead:  # the node may have come back since it was declared dead
+        staying = {name: snapshots[name] for name in plan.names if name in snapshots}
+        removal = Removal(dead, {}, previous or plan.conf, context.release, staying)
+        declaration = await check_removal(removal, replace(plan, assumed=assumed), shells, sources)
+        impact = with_declaration(impact, declaration)
+        refusals += tuple(replace(refusal, next_step=_UNDO_REMOVAL) for refusal in declaration.refusals)
     merge = Merge() if action is RecoveryAction.CLEAN_UP else recovery_merge(plan, snapshots, impact)
     refusals += tuple(refuse_merge(merge))
     recovery = RecoveryPlan(
@@ -155,9 +167,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         record.title,
         undo,
         impact,
-        inherited,
-        observed,
-        refusals,
+        observed=observed,
+        failed_checks=refusals,
         expectation=expectation,
         ends_maintenance=is_held,
         sets_maintenance=sets_maintenance,
@@ -167,7 +178,9 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         backups=merge.backups,
         merge_warnings=tuple(warn_of_merge(merge)),
     )
-    return with_inheritance(recovery, record.plan)
+    # Not every loss of quorum passes the guard, because a reload can cause one too. So the journal decides.
+    has_changed_daemons = any(entry.step in (LEAVE, START) for entry in entries)
+    return with_inheritance(recovery, record.plan, used=(HarmKind.QUORUM_LOSS,) if has_changed_daemons else ())
 
 
 def _previous_conf(plan: Plan, generations: GenerationStore) -> bytes | None:
@@ -197,6 +210,7 @@ async def recover(
     *,
     stop: StopRequest | None = None,
     callbacks: Callbacks = NO_CALLBACKS,
+    sources: OtherSources = ONLY_NODES,
 ) -> Outcome:
     """Finish or roll back the interrupted change as approved. Every node must be reachable.
 
@@ -212,7 +226,7 @@ async def recover(
         outcome = nothing_interrupted(directory)
         return replace(outcome, next_step=f"{outcome.next_step} {pending}".strip())
     site = Site(directory, shells.for_nodes(names), report, stop or StopRequest())
-    plan_again = partial(plan_recovery, site.shells, directory, undo=recovery.undo)
+    plan_again = partial(plan_recovery, shells, directory, undo=recovery.undo, sources=sources)
     return await run_change(approved, plan_again, site, partial(_resume, recovery, callbacks), reason="recovery")
 
 

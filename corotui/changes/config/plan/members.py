@@ -18,6 +18,7 @@ from corotui.changes.config.members import (
 )
 from corotui.changes.config.model import Plan, PlanStep
 from corotui.changes.config.plan.forecast import plan_context
+from corotui.changes.config.plan.forgotten_nodes import Removal, has_left
 from corotui.changes.config.plan.refusals import belongs_to_cluster
 from corotui.changes.config.plan.report import quorum_risk, step_sentences
 from corotui.changes.config.proxmox.database import backup_steps, stranded_guests, with_backups
@@ -26,7 +27,6 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf import summary
-from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.node_plan import NodePlan
@@ -144,7 +144,36 @@ class MemberPlanner:
             snapshots={**context.snapshots, **{name: self.former.ok[name] for name in self.changes.leaving_names}},
             members=(*context.members, *running),
             removal_keeps_quorum=self._remaining is None or self._remaining.has_quorum or not context.was_quorate,
+            forgotten_ids=tuple(self._removed_ids(self.changes.dead).values()),
         )
+
+    @cached_property
+    def removal(self) -> Removal | None:
+        """The nodes that the other nodes stop waiting for, or None if there are none."""
+        if self._reverted or not (self.request.dead or self.changes.leaving):
+            return None
+        inputs = self.inputs
+        # A stopped cluster has no running nodelist, but will start without the dead node's vote too.
+        files = [conf for name in inputs.names if (conf := inputs.ring_file(name))]
+        conf = inputs.current_conf or next(iter(files), b"")
+        dead = {}
+        for record in self.request.dead:
+            entry = self._entry(record) if inputs.main_ring else self._stored_entry(record, conf)
+            if entry is not None and entry.nodeid not in inputs.member_ids:  # a member is refused as "dead-runs"
+                dead[record.node.name] = entry.nodeid
+        leaving = self._removed_ids(self.changes.leaving_names)
+        if not dead and not leaving:
+            return None
+        return Removal(dead, leaving, conf, inputs.target_release, inputs.snapshots)
+
+    def _stored_entry(self, record: MemberRecord, conf: bytes) -> ConfNode | None:
+        """Like `_entry`, for a corosync.conf that no daemon has loaded."""
+        target = conf_nodes(parse(self.inputs.conf))
+        for node in conf_nodes(parse(conf)):
+            is_removed = not any(node.is_same_machine(other) for other in target)
+            if is_removed and _is_entry_of(record, node):
+                return node
+        return None
 
     @cached_property
     def _votes(self) -> Votes | None:
@@ -208,10 +237,7 @@ class MemberPlanner:
 
     def _entry(self, record: MemberRecord) -> ConfNode | None:
         """Return a node's entry in the running nodelist if the new corosync.conf removes that entry, otherwise None."""
-        found = (
-            node for node in self._removed.values() if record.nodeid == node.nodeid or record.node.name == node.label
-        )
-        return next(found, None)
+        return next((node for node in self._removed.values() if _is_entry_of(record, node)), None)
 
     def _leaving(self, record: MemberRecord) -> LeavingNode | None:
         """Return the plan for removing a former member, or None if it is unreachable or no longer in this cluster."""
@@ -219,8 +245,7 @@ class MemberPlanner:
         entry = self._entry(record)
         if snapshot is None:
             return None
-        has_left = not snapshot.running and not snapshot.conf
-        if has_left or not self._is_ours(snapshot):
+        if has_left(snapshot, self.inputs.target_summary, self.inputs.target_release, self.inputs.known_digests):
             return None
         own = summary.summarize(snapshot.conf or b"", self.inputs.target_release)
         key = snapshot.key if own.key_path == self.inputs.target_summary.key_path else None
@@ -234,13 +259,6 @@ class MemberPlanner:
             votes=entry.votes if entry and entry.nodeid in self.inputs.member_ids else 0,
             pacemaker=snapshot.pacemaker.running,
         )
-
-    def _is_ours(self, snapshot: NodeSnapshot) -> bool:
-        """True if a former member has this cluster's configuration, or no configuration."""
-        if snapshot.conf is None or snapshot.sha256_of(CONF_PATH) in self.inputs.known_digests:
-            return True
-        own = summary.summarize(snapshot.conf, self.inputs.target_release)
-        return own.cluster_name == self.inputs.target_summary.cluster_name and not own.is_package_sample
 
     @cached_property
     def _reverted(self) -> OutsideChanges:
@@ -369,6 +387,11 @@ class MemberPlanner:
             )
 
 
+def _is_entry_of(record: MemberRecord, node: ConfNode) -> bool:
+    has_id = record.nodeid is not None and record.nodeid == node.nodeid
+    return has_id or record.node.name == node.label
+
+
 def _dead_warning(name: str, *, is_proxmox: bool) -> str:
     if is_proxmox:
         return (
@@ -410,7 +433,7 @@ def _pacemaker_sentence(node: LeavingNode) -> str:
 def dead_sentences(dead: Sequence[str], votes: Votes | None, *, is_proxmox: bool = False) -> Iterator[str]:
     """Yield the plan's sentences for removing dead nodes, including the precautions in case they return."""
     for name in dead:
-        yield f"Remove {name} from the cluster without contacting it. {_dead_warning(name, is_proxmox=is_proxmox)}"
+        yield f"Remove {name} from the cluster without changing it. {_dead_warning(name, is_proxmox=is_proxmox)}"
     if dead and votes is not None:
         waits = "; no quorum because of wait_for_all" if votes.waits else ""
         yield f"The cluster currently has {votes} votes ({votes.needed} required{waits})."

@@ -10,6 +10,7 @@ from corotui.changes.config.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.changes.config.model import LinkMove, Plan, PlanReport
 from corotui.changes.config.plan.config_version import conf_without_links, with_raised_version
 from corotui.changes.config.plan.forecast import quorum_during_rollout, with_impact, with_prediction
+from corotui.changes.config.plan.forgotten_nodes import check_removal, with_declaration
 from corotui.changes.config.plan.key_refusals import find_key_refusals
 from corotui.changes.config.plan.link_detour import choose_detour, detour_actions
 from corotui.changes.config.plan.link_refusals import find_link_refusals, removed_links
@@ -28,6 +29,8 @@ from corotui.changes.config.plan.report import (
     revert_sentence,
     step_sentences,
 )
+from corotui.changes.config.plan.returning_data import with_promotion_checks
+from corotui.changes.config.plan.two_node import quorum_rule_warnings, with_safe_quorum_rule
 from corotui.changes.config.proxmox.database import dropped_guests
 from corotui.changes.config.proxmox.plan import with_publisher
 from corotui.cluster.finding import Severity
@@ -35,6 +38,7 @@ from corotui.cluster.model import Cluster
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.summary import file_mode
+from corotui.engine.declaration import ONLY_NODES, OtherSources
 from corotui.engine.nodes.node_plan import ROOT_READABLE, ConfAction, KeyAction, NodePlan, ServiceAction
 from corotui.engine.nodes.snapshot import take_snapshot, take_snapshots
 from corotui.engine.predict.impact import QuorumEffect, Rollback
@@ -63,12 +67,14 @@ async def plan_rollout(
     members: MemberRequest = NO_MEMBER_REQUEST,
     options: PlanOptions = DEFAULT_OPTIONS,
     baseline: Baseline = NO_BASELINE,
+    sources: OtherSources = ONLY_NODES,
 ) -> Plan:
     """Query every node and return the plan for rolling out `conf`. Changes nothing.
 
-    `facts` covers the nodes of `cluster`; `shells` also covers the former members in `members`. Raises the error of a
-    node of `cluster` that cannot be queried, or an ExceptionGroup of several.
+    `facts` covers the nodes of `cluster`; `shells` also covers the former and dead members in `members`. Raises the
+    error of a node of `cluster` that cannot be queried, or an ExceptionGroup of several.
     """
+    all_shells = shells
     former_shells = shells.for_nodes(record.node.name for record in members.former)
     shells = shells.for_nodes(node.name for node in cluster.nodes)
     shells.raise_all()
@@ -76,7 +82,7 @@ async def plan_rollout(
     snapshots = await take_snapshots(shells, key_path=target.key_path, directories=target.directories)
     former = await on_nodes(former_shells, lambda shell: take_snapshot(shell, key_path=target.key_path))
 
-    inputs = PlanInputs(cluster, conf, facts, snapshots, known_digests, options)
+    inputs = with_safe_quorum_rule(PlanInputs(cluster, conf, facts, snapshots, known_digests, options))
     inputs = replace(inputs, additions=await query_additions(shells, inputs))
     if MemberPlanner(inputs, members, former).changes.leaving:
         # In maintenance mode, a removed node would keep its resources.
@@ -95,6 +101,12 @@ async def plan_rollout(
     plan = await with_prediction(
         plan, Shells({**former_shells.by_node, **shells.by_node}), member_planner.context(plan)
     )
+    if member_planner.removal is not None:
+        declaration = await check_removal(member_planner.removal, plan, all_shells, sources)
+        impact = with_declaration(plan.impact, declaration)
+        plan = replace(plan, impact=impact, failed_checks=(*declaration.refusals, *plan.failed_checks))
+    if members.absent or (member_planner.removal is not None and not inputs.main_ring):
+        plan = await with_promotion_checks(plan, shells, inputs)
     return replace(plan, options=options)
 
 
@@ -235,6 +247,7 @@ def _plan_node(
 
 
 def _warnings(inputs: PlanInputs, plan: Plan) -> Iterator[str]:
+    yield from quorum_rule_warnings(inputs)
     if plan.reloads_encryption and len(inputs.main_ring) > 1:
         yield (
             "The nodes do not switch their encryption settings simultaneously. A node can leave the cluster for some "

@@ -10,8 +10,7 @@ from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import has_device
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN
-from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
-from corotui.engine.approve.refusal import Override, Refusal
+from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.node_plan import ABSENT, STARTS, STOPS, NodePlan, ServiceAction
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact, Rollback
@@ -186,18 +185,6 @@ def refuse_stopped_reloads(plan: Plan, snapshots: Mapping[str, NodeSnapshot]) ->
         for node in plan.nodes
         if node.service_action is ServiceAction.RELOAD and _is_stopped(node.name, snapshots)
     )
-
-
-def rollback_overrides(plan: Plan, ring: Ring) -> Overrides:
-    """A rollback that stops only nodes that the change has started gives up only a quorum that the change created."""
-    if plan.service_change is not None:  # an existing cluster has been started, and its services rely on that quorum
-        return NO_OVERRIDES
-    restarts_member = any(node.rejoins for node in plan.nodes)
-    reloads_member = any(node.service_action is ServiceAction.RELOAD for node in plan.nodes)
-    lacks_member = any(node.was_in_ring and node.name not in ring.members for node in plan.nodes)
-    if restarts_member or (reloads_member and lacks_member):
-        return NO_OVERRIDES
-    return Overrides(frozenset({Override.QUORUM}))
 
 
 def _impact(

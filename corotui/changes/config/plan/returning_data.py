@@ -12,8 +12,9 @@ from corotui.engine.predict.impact import QuorumEffect
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import pacemaker_starts, stack_of
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
+from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact, worst_data_impacts
 from corotui.stack.pacemaker.values import is_true
 from corotui.stack.replication.comparison import Standing, compare_copies
 from corotui.stack.replication.repair import (
@@ -25,23 +26,20 @@ from corotui.stack.replication.repair import (
     promoted_nodes,
     unchecked_starts,
 )
-from corotui.stack.replication.stored import DataReading, DataState, StoredData, query_stored, read_copies
+from corotui.stack.replication.stored import DataReading, DataState, StoredData, databases_of, query_stored, read_copies
 from corotui.stack.replication.succession import Sightings, last_primary, takeover_impact
 
+_NEVER_PROMOTED = ("stopped", "unpromoted", "slave")
 _SEE_REPAIR = "Run `corotui doctor`, which prints the repair."
 _SEE_DOCTOR = "Pacemaker fences a node on which it finds a crashed database. Run `corotui doctor`."
 
 
 async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
     """Return the plan of a start with what the files of the databases add to it."""
-    names = plan.assumed.all_names
-    own_names = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
-    starting = [names.get(name, name) for name in own_names]
-    cib = stack_of(inputs.snapshots).cib
-    regains_quorum = plan.impact.quorum.effect is QuorumEffect.REGAINED  # a running Pacemaker then promotes too
-    if not (starting or regains_quorum) or cib is None or not plan.assumed.databases:
+    if not _may_promote(plan, inputs):
         return plan
-    readings = await query_stored(shells, plan.assumed.databases, names)
+    starting = _starting(plan, inputs)
+    readings = await query_stored(shells, plan.assumed.databases, plan.assumed.all_names)
     stored = read_copies(readings)
     promoted = promoted_nodes(plan.assumed.pacemaker)
     fatal = fatal_starts(stored, promoted, starting)
@@ -49,11 +47,44 @@ async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Pl
     warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
     unknowns = [unknown_impact(data.describe(), _SEE_DOCTOR) for data in unchecked_starts(readings, starting)]
     impact = replace(plan.impact, risks=(*plan.impact.risks, *unknowns))
-    present = [*plan.assumed.pacemaker_names.values(), *starting]
-    if present and plan.service_change is not None and plan.service_change.quorate:
-        impact = replace(impact, data=(*impact.data, *first_promotions(cib, readings, present, promoted)))
+    if plan.service_change is not None and plan.service_change.quorate:
+        impact = replace(impact, data=(*impact.data, *_promotion_impacts(plan, inputs, readings)))
     refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
     return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)
+
+
+async def with_promotion_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
+    """Return the plan of a rollout that leaves nodes out, with the data that a first promotion can lose."""
+    if not _may_promote(plan, inputs):
+        return plan
+    readings = await query_stored(shells, plan.assumed.databases, plan.assumed.all_names)
+    data = worst_data_impacts((*plan.impact.data, *_promotion_impacts(plan, inputs, readings)))
+    return replace(plan, impact=replace(plan.impact, data=data))
+
+
+def _starting(plan: Plan, inputs: PlanInputs) -> list[str]:
+    """Return the Pacemaker names of the nodes on which the plan starts a stopped Pacemaker."""
+    names = plan.assumed.all_names
+    own_names = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
+    return [names.get(name, name) for name in own_names]
+
+
+def _may_promote(plan: Plan, inputs: PlanInputs) -> bool:
+    regains_quorum = plan.impact.quorum.effect is QuorumEffect.REGAINED  # a running Pacemaker then promotes too
+    status = plan.assumed.pacemaker
+    if status is not None and status.maintenance:
+        return False
+    return regains_quorum or bool(_starting(plan, inputs))
+
+
+def _promotion_impacts(plan: Plan, inputs: PlanInputs, readings: Sequence[DataReading]) -> Iterator[DataImpact]:
+    cib = stack_of(inputs.snapshots).cib
+    present = [*plan.assumed.pacemaker_names.values(), *_starting(plan, inputs)]
+    if cib is None or not present:
+        return
+    promoted = promoted_nodes(plan.assumed.pacemaker)
+    yield from first_promotions(cib, readings, present, promoted)
+    yield from unread_promotions(cib, present, promoted)
 
 
 def refuse_fatal_start(problem: DataProblem) -> Refusal:
@@ -87,6 +118,20 @@ def first_promotions(
         if has_read_all and last_primary(resource, cib, stored) in eligible:
             continue
         yield takeover_impact(resource, cib, stored, eligible, Sightings())
+
+
+def unread_promotions(cib: Cib, present: Sequence[str], promoted: Promoted) -> Iterator[DataImpact]:
+    """Like `first_promotions`, for the replicated software whose stored data corotui cannot compare. Pure."""
+    if set(cib.node_names.values()).issubset(present):
+        return
+    compared = [database.resource for database in databases_of(cib)]
+    for resource, agent in cib.agents.items():
+        config = cib.config(resource)
+        is_replicated = is_true(config.meta_value("promotable")) and holds_data(agent, is_promotable=True)
+        if not is_replicated or resource in compared or config.meta_value("target-role") in _NEVER_PROMOTED:
+            continue
+        if set(promoted.get(resource, ())).isdisjoint(present):
+            yield takeover_impact(resource, cib, (), present, Sightings())
 
 
 def _newer_copy(copies: Sequence[StoredData], present: Sequence[str]) -> str | None:

@@ -1,0 +1,53 @@
+"""Decides whether the two nodes that remain after a removal get two_node, and says what either rule means. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from corotui.cluster.phrasing import format_list
+from corotui.conf.document import conf_nodes, option_value, parse
+from corotui.conf.edit import remove_option
+from corotui.diagnosis.resets.resets import unfenceable_nodes
+from corotui.diagnosis.resets.transition import corosync_settings
+from corotui.engine.predict.inputs import PlanInputs
+from corotui.engine.predict.resets import stack_of
+
+_OPTION = "quorum.two_node"
+
+
+def _has_two_node(conf: bytes | None) -> bool:
+    return option_value(parse(conf or b""), _OPTION) == "1"
+
+
+def gives_up_majority(before: bytes | None, after: bytes) -> bool:
+    """True if two_node replaces the majority rule. A single node that gets a partner has had no such rule."""
+    return _has_two_node(after) and not _has_two_node(before) and len(conf_nodes(parse(before or b""))) > 1
+
+
+def with_safe_quorum_rule(inputs: PlanInputs) -> PlanInputs:
+    """Return the inputs without a proposed two_node, unless fencing would resolve a split."""
+    if not inputs.options.proposes_two_node or not _unfenceable(inputs):
+        return inputs
+    return replace(inputs, conf=remove_option(parse(inputs.conf), _OPTION).document.data)
+
+
+def _unfenceable(inputs: PlanInputs) -> tuple[str, ...]:
+    return unfenceable_nodes(stack_of(inputs.snapshots), corosync_settings(inputs.conf, inputs.target_release))
+
+
+def quorum_rule_warnings(inputs: PlanInputs) -> Iterator[str]:
+    """Yield a warning if the rollout enables two_node, or if a proposed two_node was left out."""
+    if _has_two_node(inputs.conf):
+        if not any(_has_two_node(inputs.ring_file(name)) for name in inputs.names):
+            yield (
+                "With two_node, each node keeps quorum alone. That is safe only with fencing and a fencing delay. "
+                "After a network split, both nodes would otherwise run the services, or fence each other. "
+                "`corotui review` checks both."
+            )
+    elif inputs.options.proposes_two_node:
+        yield (
+            f"two_node will not be set, because {format_list(_unfenceable(inputs))} cannot be fenced. Quorum will need "
+            "both nodes, so the services stop if either node fails or is stopped. To tolerate a failure, run "
+            "`corotui qdevice add HOST`, or set up fencing and then set two_node."
+        )
