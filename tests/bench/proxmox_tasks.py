@@ -328,7 +328,7 @@ def join_and_delnode(trial: Trial) -> None:
 def remove_dead_node(trial: Trial) -> None:
     trial.join_spare()
     trial.on(trial.args.spare, RESET_SPARE)
-    trial.run(f"member remove DIR {trial.args.spare} --dead --yes --allow-finding declared-dead")
+    trial.run(f"member remove DIR {trial.args.spare} --dead --yes")
 
 
 @task
@@ -433,12 +433,8 @@ def ha_kill_during_restart(trial: Trial) -> None:
 def remove_two_dead_nodes(trial: Trial) -> None:
     """Leaves a cluster of one node, so this task comes last."""
     for node in ("node2", "node3"):
-        trial.on(node, "systemctl stop corosync pve-cluster")
-    trial.kill(
-        "member remove DIR node2 node3 --dead --yes --allow-quorum-loss --allow-finding declared-dead",
-        "start",
-        "running",
-    )
+        trial.on(node, RESET_SPARE)  # a node that still has the configuration would have to be off
+    trial.kill("member remove DIR node2 node3 --dead --yes --allow-quorum-loss", "start", "running")
     trial.run("recover DIR --yes")
 
 

@@ -36,7 +36,7 @@ def test_removed_node_is_deleted_from_pacemaker_only_after_the_failover(start: S
 
 def lose_primary(start: Start, *, is_off: bool) -> Driver:
     """Return a cluster that has lost node1 and cannot fence it. Unless it is off, only its daemons have died."""
-    driver = start("promotable")
+    driver = start(replace(LAYOUTS["promotable"], has_data=True))
     node = driver.cluster.nodes["node1"]
     node.has_silent_bmc = True
     if is_off:

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from tests.support.simulation.driver import Start
-from tests.support.simulation.layouts import LAYOUTS
 from tests.support.stored_data import OUTPUTS
 
 pytestmark = pytest.mark.root
@@ -59,9 +56,10 @@ def test_first_start_without_the_last_primary_may_lose_data(start: Start, name: 
 
 @pytest.mark.parametrize("line", ["start node2 node3", "apply --without node1"])
 def test_cold_start_of_redis_may_lose_data_only_while_a_node_is_absent(start: Start, line: str) -> None:
-    layout = LAYOUTS["promotable"]
-    driver = start(replace(layout, resources=layout.resources.replace("pgsqlms", "redis")))
+    driver = start("promotable")
     driver.accept("stop")
+    for node in driver.cluster.nodes.values():
+        node.stored_cib = node.stored_cib.replace("pgsqlms", "redis")
     plan = driver.plan("start")
     assert ([service["effect"] for service in plan["impact"]["services"]], plan["required_flags"]) == (["starts"], [])
     assert "data-loss" in driver.refusal_codes(*line.split())

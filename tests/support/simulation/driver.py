@@ -121,7 +121,7 @@ class Driver:
 
     def plan(self, *words: str, code: int = 0) -> dict:
         self.run(*words, "--dry-run", code=code)
-        return self.events("plan")[0]
+        return next(document for document in self.last.documents if "refusals" in document)
 
     def refusal_codes(self, *words: str) -> list[str]:
         return [refusal["code"] for refusal in self.plan(*words, code=4)["refusals"]]

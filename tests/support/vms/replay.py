@@ -159,7 +159,7 @@ class Replay:
 
 
 def plan_again(recording: Recording) -> Replay:
-    """Run the recorded command until its plan has passed the safety checks. `recover` would continue without a prompt.
+    """Run the recorded command until its plan has passed the safety checks.
 
     A recording holds no secret query, and so no simulation. The plan has only the resets that corotui's rules predict.
     """

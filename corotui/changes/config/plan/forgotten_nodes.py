@@ -20,7 +20,7 @@ from corotui.monitor import query as ring_query
 from corotui.monitor.expected import ring_from_conf
 from corotui.ssh.fanout import Shells, on_nodes
 
-_POWER_OFF = "Power the node off and use --dead, or bring it back into the cluster and remove it without --dead."
+_POWER_OFF = "Use --dead once the node is off, or bring it back into the cluster and remove it without --dead."
 
 
 @dataclass(frozen=True, slots=True)

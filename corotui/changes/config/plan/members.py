@@ -153,13 +153,16 @@ class MemberPlanner:
         if self._reverted or not (self.request.dead or self.changes.leaving):
             return None
         inputs = self.inputs
-        # A stopped cluster has no running nodelist, but will start without the dead node's vote too.
         files = [conf for name in inputs.names if (conf := inputs.ring_file(name))]
         conf = inputs.current_conf or next(iter(files), b"")
         dead = {}
         for record in self.request.dead:
-            entry = self._entry(record) if inputs.main_ring else self._stored_entry(record, conf)
-            if entry is not None and entry.nodeid not in inputs.member_ids:  # a member is refused as "dead-runs"
+            entry = self._entry(record)
+            if entry is not None and entry.nodeid in inputs.member_ids:
+                continue  # refused as "dead-runs"
+            # A cluster that is stopped or taken over has no such entry, but continues without the node's vote too.
+            entry = entry or self._stored_entry(record, conf)
+            if entry is not None:
                 dead[record.node.name] = entry.nodeid
         leaving = self._removed_ids(self.changes.leaving_names)
         if not dead and not leaving:
@@ -167,7 +170,7 @@ class MemberPlanner:
         return Removal(dead, leaving, conf, inputs.target_release, inputs.snapshots)
 
     def _stored_entry(self, record: MemberRecord, conf: bytes) -> ConfNode | None:
-        """Like `_entry`, for a corosync.conf that no daemon has loaded."""
+        """Like `_entry`, for the nodes' corosync.conf."""
         target = conf_nodes(parse(self.inputs.conf))
         for node in conf_nodes(parse(conf)):
             is_removed = not any(node.is_same_machine(other) for other in target)
