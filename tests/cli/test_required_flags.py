@@ -132,7 +132,7 @@ def test_command_requires_exactly_the_allow_flags_that_match_its_impact(
     cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str, conf_file: bytes, prepare, flags
 ) -> None:
     # The fake machines have no crm_simulate, without which the impact would be unknown.
-    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction()))
+    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction(services=())))
     monkeypatch.chdir(cluster.directory.path)
     cluster.directory.write_conf(conf_file)
     if prepare:

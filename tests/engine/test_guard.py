@@ -145,7 +145,7 @@ async def test_refused_step_cannot_be_admitted():
         (START, ["node2"]),
         (replace(STANDBY, checks_standbys=True), ["node2", "node3"]),
         (replace(STANDBY, later_hosts=(("db", "node1"), ("web", "node3"))), ["node2", "node1"]),
-        (ROLLBACK, []),
+        (ROLLBACK, ["node2"]),
     ],
 )
 async def test_readiness_command_runs_on_each_node_that_takes_over(step, checked):
@@ -172,7 +172,8 @@ async def test_step_is_predicted_again_after_readiness_commands(later):
 
 async def test_accepted_unknown_impact_does_not_skip_a_readiness_command():
     assert not await passes(guard_with(UNKNOWN, db="ready"), STANDBY, UNREAD)
-    assert await passes(guard_with(UNKNOWN, db="ready"), ROLLBACK, UNREAD)
+    assert not await passes(guard_with(UNKNOWN, db="ready"), ROLLBACK, UNREAD)
+    assert await passes(guard_with(), ROLLBACK, UNREAD)
 
 
 async def test_unpredictable_start_is_refused_if_it_may_need_a_readiness_command():

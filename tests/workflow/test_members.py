@@ -241,6 +241,8 @@ async def test_node_is_replaced_in_one_rollout(
     if dead:
         assert "node-alive" in [refusal.code for refusal in (await ring.rollout.plan()).refusals]
         (await ring.shells.connections()).down = {"node3"}
+        for machine in machines.values():
+            machine.install("ping", "echo '2 packets transmitted, 0 received, 100% packet loss, time 1010ms'; exit 1")
     plan = await planned_setup(ring)
     assert required_flags(plan) == (("--allow-finding declared-dead",) if dead else ())
     outcome = await ring.fixes.execute(approve(plan, all_overrides(plan), prompted=False), refresh=False)

@@ -298,7 +298,7 @@ async def test_interface_of_an_address_must_exist_on_new_node(cluster: Growing, 
 
 async def test_manual_steps_are_in_plan_journal_and_outcome(cluster: Growing, monkeypatch: pytest.MonkeyPatch) -> None:
     # The fake machines have no crm_simulate, without which the impact would be unknown.
-    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction()))
+    monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=Prediction(services=())))
     pairs = '<nvpair name="site" value="a"/><nvpair name="master-db" value="1000"/>'
     attribute = f"<instance_attributes>{pairs}</instance_attributes>"
     nodes = "\n".join(f'<node id="{number}" uname="node{number}">{attribute}</node>' for number in (1, 2))

@@ -82,6 +82,13 @@ def test_two_nodes_keep_quorum_with_two_node_option() -> None:
     assert quorum(planned(ring_conf(2, version=2, after=RESTART), nodes)) == ("kept", 1, 2)
 
 
+@pytest.mark.parametrize("is_new", [True, False])
+def test_only_the_plan_that_sets_two_node_warns_that_it_needs_fencing_and_a_delay(is_new: bool) -> None:
+    nodes = everywhere(None, running=False, names=NAMES[:2]) if is_new else everywhere(ring_conf(2), names=NAMES[:2])
+    warnings = planned(ring_conf(2, version=2), nodes).warnings
+    assert any("two_node" in warning and "delay" in warning for warning in warnings) == is_new
+
+
 @pytest.mark.parametrize(("cast", "expected"), [(1, ("kept", 2, 3)), (0, ("interrupted", 1, 3))])
 def test_quorum_device_counts_only_while_voting(cast: int, expected: tuple[object, ...]) -> None:
     present = with_device(ring_conf(2))

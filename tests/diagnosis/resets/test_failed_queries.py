@@ -36,7 +36,7 @@ from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, restore_dependencies, use
 from tests.support.fake_shell import FakeShell
 from tests.support.rollout.plan_builder import CONF, ROLLED, inputs_of
-from tests.support.vms.replay import DIRECTORY, RECORDINGS, RecordedNodes, Recording, write_files
+from tests.support.vms.replay import DIRECTORY, RECORDINGS, UNSIMULATED, RecordedNodes, Recording, write_files
 
 pytestmark = pytest.mark.slow
 
@@ -95,7 +95,7 @@ def run(recorded: Recording, *, down: Collection[str] = (), simulates: bool = Fa
 
     def approve_and_stop(plan, overrides, *, prompted) -> None:
         plans.append(plan)
-        accepted.append(approve(plan, overrides, prompted=prompted))
+        accepted.append(approve(plan, overrides | UNSIMULATED, prompted=prompted))
         raise RefusedError("Declined.")
 
     stdout = io.StringIO()

@@ -20,6 +20,8 @@ from unittest.mock import AsyncMock, patch
 from corotui.cli import gate
 from corotui.cli.main import main
 from corotui.cluster.events import Purpose
+from corotui.engine.approve.approval import ChangePlan
+from corotui.engine.approve.overrides import OUTCOME_UNKNOWN, Overrides
 from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.errors import RefusedError
 from corotui.ssh.commands import CommandShell
@@ -28,6 +30,8 @@ from tests.support.fake_dependencies import FakeConnections, restore_dependencie
 from tests.support.fake_shell import FakeShell, Reply, Request
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "vms"
+UNSIMULATED = Overrides(findings=frozenset({OUTCOME_UNKNOWN}))
+"""A recording has no simulation, so the outcome for its services is unknown."""
 DIRECTORY = "{directory}"
 """Stands for the cluster directory in a command line."""
 REFUSED = 4
@@ -168,8 +172,8 @@ def plan_again(recording: Recording) -> Replay:
     approved = []
     real_approve = gate.approve
 
-    def approve_and_decline(*arguments: Any, **options: Any) -> None:
-        approved.append(real_approve(*arguments, **options))
+    def approve_and_decline(plan: ChangePlan, overrides: Overrides, **options: Any) -> None:
+        approved.append(real_approve(plan, overrides | UNSIMULATED, **options))
         raise RefusedError("Declined.")
 
     with (
