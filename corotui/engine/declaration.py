@@ -91,7 +91,7 @@ async def _check_lives(
     pacemaker_names = remainder.assumed.all_names
     for name, node_id in node_ids.items():
         addresses[name] = list(links.get(node_id or 0, {}).values())
-        if cib is not None and node_id in cib.node_names:
+        if cib is not None and node_id is not None and node_id in cib.node_names:
             pacemaker_names[name] = cib.node_names[node_id]
     probes, devices, qnetd = await asyncio.gather(
         probe_missing(addresses, shells, pacemaker_names, remainder.assumed.pacemaker, _POWER_LIMIT),

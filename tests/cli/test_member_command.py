@@ -25,7 +25,7 @@ from corotui.stack.facts.model import Address, Interface, NodeFacts
 from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
-from tests.support.rollout.machines import Machine
+from tests.support.rollout.machines import Machine, power_off
 from tests.support.rollout.voting_ring import commands
 from tests.support.states import facts
 
@@ -127,13 +127,14 @@ def test_link_add_and_remove_update_conf(directory: Directory, run: CommandLine)
 
 
 def test_completed_node_removal_is_reported_even_if_authkey_rotation_is_refused(
-    applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
+    applied: Directory, machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def refuse(*_: object) -> None:
         raise RefusedError("Pacemaker is running.", node="node1", next_step="Use --allow-pacemaker to proceed.")
 
     monkeypatch.setattr("corotui.workflow.rollout.plan_key_rotation", refuse)
-    words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
+    power_off(machines, "node3")
+    words = ["--dead", "--new-key", "--allow-quorum-loss", "--allow-finding", "declared-dead", "--yes"]
     stderr = run("member", "remove", applied.path, "node3", *words, code=1).err
     assert "node1: Pacemaker is running. Use --allow-pacemaker to proceed." in stderr
     assert "corotui key rotate" in stderr
@@ -143,7 +144,7 @@ def test_completed_node_removal_is_reported_even_if_authkey_rotation_is_refused(
 
 @pytest.mark.parametrize("moment", ["removal", "key planning"])
 def test_signal_during_node_removal_skips_the_authkey_rotation(
-    moment: str, applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
+    moment: str, applied: Directory, machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def interrupt_removal(*arguments: Any) -> Outcome:
         os.kill(os.getpid(), signal.SIGINT)
@@ -162,7 +163,8 @@ def test_signal_during_node_removal_skips_the_authkey_rotation(
         monkeypatch.setattr("corotui.changes.config.execute.transaction.end_with_ring", interrupt_removal)
     monkeypatch.setattr(Rollout, "plan_request", plan_request)
     monkeypatch.setattr(Rollout, "_change_services", change_services)
-    words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
+    power_off(machines, "node3")
+    words = ["--dead", "--new-key", "--allow-quorum-loss", "--allow-finding", "declared-dead", "--yes"]
     stderr = run("member", "remove", applied.path, "node3", *words, code=130).err
     assert "corotui key rotate" in stderr
     assert [node.name for node in applied.read_cluster().nodes] == ["node1", "node2"]

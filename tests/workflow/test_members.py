@@ -27,7 +27,7 @@ from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out
 from tests.support.rollout.approved import recover, with_flags
 from tests.support.rollout.crashing_workflow import killed
-from tests.support.rollout.machines import Machine
+from tests.support.rollout.machines import Machine, power_off
 from tests.support.rollout.plan_builder import with_device
 from tests.support.states import facts
 
@@ -240,9 +240,7 @@ async def test_node_is_replaced_in_one_rollout(
     assert ring.state.member_edit.notes == ()  # the number of nodes is unchanged
     if dead:
         assert "node-alive" in [refusal.code for refusal in (await ring.rollout.plan()).refusals]
-        (await ring.shells.connections()).down = {"node3"}
-        for machine in machines.values():
-            machine.install("ping", "echo '2 packets transmitted, 0 received, 100% packet loss, time 1010ms'; exit 1")
+        power_off(machines, "node3")
     plan = await planned_setup(ring)
     assert required_flags(plan) == (("--allow-finding declared-dead",) if dead else ())
     outcome = await ring.fixes.execute(approve(plan, all_overrides(plan), prompted=False), refresh=False)

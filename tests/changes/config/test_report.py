@@ -84,7 +84,9 @@ def test_two_nodes_keep_quorum_with_two_node_option() -> None:
 
 @pytest.mark.parametrize("is_new", [True, False])
 def test_only_the_plan_that_sets_two_node_warns_that_it_needs_fencing_and_a_delay(is_new: bool) -> None:
-    nodes = everywhere(None, running=False, names=NAMES[:2]) if is_new else everywhere(ring_conf(2), names=NAMES[:2])
+    nodes = everywhere(ring_conf(2), names=NAMES[:2])
+    if is_new:
+        nodes = {name: replace(node, conf=None, sums={}, running=0, cmap={}) for name, node in nodes.items()}
     warnings = planned(ring_conf(2, version=2), nodes).warnings
     assert any("two_node" in warning and "delay" in warning for warning in warnings) == is_new
 

@@ -9,7 +9,7 @@ import asyncio
 import os
 import signal
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -24,6 +24,7 @@ from corotui.ssh.lock import RECORD_FOLDER
 from corotui.ssh.shell import LineSession
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 from tests.support.isolation import isolated_path, redirected
+from tests.support.pings import SILENT
 
 _NO_RESOURCES = Path(__file__).parents[2] / "fixtures" / "pacemaker" / "no-resources.xml"
 CRM_MON = f"[ \"$1\" != --output-as=xml ] || exec cat {_NO_RESOURCES}; echo '  * Node {{name}}: online:'"
@@ -265,3 +266,11 @@ def ring_of(machines: dict[str, Machine]) -> Ring:
     healthy = len(up) == len(machines)
     views = tuple(view(machine, up) for machine in machines.values())
     return Ring(healthy, bool(up), len(machines), up, views)
+
+
+def power_off(machines: Mapping[str, Machine], name: str) -> None:
+    """Let a machine answer neither SSH nor the pings of the others."""
+    (machines[name].root / "running").unlink(missing_ok=True)
+    machines[name].lost = True
+    for machine in machines.values():
+        machine.install("ping", f"echo '{SILENT.format(name)}'; exit 1")
