@@ -296,14 +296,18 @@ def nodes_behind(command: str, directory: Path) -> list[str]:
 
 
 def test_consecutive_node_removals_update_vote_counts(cluster: Path, practice: PracticeCluster) -> None:
-    """The last node ends up as a single-node cluster and stays quorate throughout."""
-    for name, rest in (("node3", REST), ("node2", ("node1",))):
-        with QuorumWatch(practice, rest) as watch:
-            done = corotui("member", "remove", cluster, name, "--yes", "--json")
-        assert done.returncode == 0, done.stdout
-        assert document(done)["healthy"]
-        watch.assert_kept()
-        assert_membership(practice, rest, len(rest))
+    """Without fencing, two nodes keep the majority rule. So the last node lacks quorum until it has reloaded."""
+    with QuorumWatch(practice, REST) as watch:
+        done = corotui("member", "remove", cluster, "node3", "--yes", "--json")
+    assert done.returncode == 0, done.stdout
+    assert document(done)["healthy"]
+    watch.assert_kept()
+    assert_membership(practice, REST, 2)
+    assert "quorum-lost" in refusal_codes("member", "remove", cluster, "node2")
+    done = corotui("member", "remove", cluster, "node2", "--yes", "--allow-quorum-loss", "--json")
+    assert done.returncode == 0, done.stdout
+    assert document(done)["healthy"]
+    assert_membership(practice, ("node1",), 1)
     assert members(practice, "node1") == 1
 
 

@@ -130,7 +130,7 @@ class Site:
         if words[-2:] == ["--fix", "other-addresses"]:
             return [*words, "--yes"] if self.moved else []
         if words[1:3] == ["member", "remove"]:
-            return [*words, "--yes"] if self.gone.intersection(words) else []
+            return [*words, "--yes", "--allow-finding=declared-dead"] if self.gone.intersection(words) else []
         return [*words, "--yes"] if words[1] in ("apply", "pull", "recover") else []
 
 
