@@ -20,6 +20,7 @@ from corotui.console.editor import read_draft
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory
+from corotui.engine.approve.refusal import Override
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import Journal, describe_interrupted
 from corotui.engine.status import RolloutStatus
@@ -256,7 +257,8 @@ async def test_interrupted_rollout_is_finished_or_rolled_back(
     assert changed(directory.read_conf()) == after
     earlier = generations(directory)[:-1]
     workflow = opened(directory, machines)
-    await recovered(workflow, undo=undo)
+    used_up = (Override.QUORUM,) if step == "start" else ()
+    await recovered(workflow, *used_up, undo=undo)
     assert workflow.state.outcome is not None, workflow.state.error
     assert workflow.state.outcome.status is (RolloutStatus.UNDONE if undo else RolloutStatus.DONE), (
         workflow.state.outcome.problems

@@ -50,9 +50,9 @@ async def restored(workflow: Workflow, generation: int | None = None) -> Outcome
     return await workflow.rollout.execute(with_flags(plan))
 
 
-async def recovered(workflow: Workflow, *, undo: bool = False) -> Outcome:
+async def recovered(workflow: Workflow, *allow: Override, undo: bool = False) -> Outcome:
     plan = await workflow.recovery.plan(undo=undo)
-    return await workflow.recovery.execute(with_flags(plan, plan.inherited.checks))
+    return await workflow.recovery.execute(with_flags(plan, {*allow, *plan.inherited.checks}))
 
 
 async def fixed(workflow: Workflow, findings: Sequence[Finding]) -> Outcome:
