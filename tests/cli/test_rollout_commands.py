@@ -157,7 +157,7 @@ def test_recover_with_forget_option_shows_node_states_and_requires_confirmation(
     interrupted: Directory, run: CommandLine
 ) -> None:
     run("recover", "--yes", interrupted.path, code=3)
-    output = run("recover", "--yes", interrupted.path, "--forget", code=4).err
+    output = run("recover", interrupted.path, "--forget", code=4).err
     states = {line.split()[0].rstrip(":"): line for line in output.splitlines()}
     assert all(path in states["node1"] for path in ("/etc/corosync/authkey", "/etc/corosync/corosync.conf"))
     assert states["node1"].count("new") == 2

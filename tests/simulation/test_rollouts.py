@@ -112,6 +112,13 @@ def test_recovery_announces_a_halt_for_a_failure_in_maintenance_mode(later: str,
     assert (recovery.plans[0].failed_resources, recovery.code) == (failed, code)
 
 
+@pytest.fixture
+def with_two_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a removal set two_node without Pacemaker, so that quorum is the only possible harm."""
+    monkeypatch.setattr("corotui.changes.config.plan.two_node.unfenceable_nodes", lambda *_: ())
+
+
+@pytest.mark.usefixtures("with_two_node")
 def test_rollback_of_a_removal_gives_up_quorum_only_with_a_plan() -> None:
     run = run_safely("corosync/member-remove/colleague-stops:node3@after-while-running#1/undo")
     recovery = run.workstation.invocations[1]
@@ -147,6 +154,7 @@ def test_rollback_restarts_a_booted_node_that_has_won_quorum_with_the_new_key() 
     assert len(run.cluster.nodes["node1"].members) == 2
 
 
+@pytest.mark.usefixtures("with_two_node")
 def test_removal_is_not_rolled_back_while_the_votes_are_unknown() -> None:
     assert not run_safely("corosync/member-remove/node-dies:node2@map#1,queries-fail@map#1").cluster.harms
 
