@@ -40,6 +40,8 @@ class Topic(StrEnum):
     CLOCK = "clock"
     VERSION = "version"
     PACKAGES = "packages"
+    PROGRAMS = "programs"
+    SSH = "ssh"
     FILES = "files"
     COMPARISON = "comparison"
     CHANGES = "changes"
@@ -72,6 +74,8 @@ _PHRASES = {
     Topic.CLOCK: "the clock",
     Topic.VERSION: "the installed version",
     Topic.PACKAGES: "the packages",
+    Topic.PROGRAMS: "the programs and libraries that the service would use",
+    Topic.SSH: "sshd's limit of sessions",
     Topic.FILES: "the cluster's files",
     Topic.COMPARISON: "the comparison with the other nodes",
     Topic.CHANGES: "the record of changes",

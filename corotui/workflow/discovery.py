@@ -112,7 +112,7 @@ async def query_seed(connections: Connections, seed: Node) -> tuple[Node, NodeFa
     shell = await connections.shell(seed.name)
     facts = await gather_identity(shell, _host_names(conf))
     if not conf and facts.corosync.conf:  # only root can read the file
-        facts = await gather_identity(shell, _host_names(facts.corosync.conf.encode("latin-1")))
+        facts = await gather_identity(shell, _host_names(facts.corosync.conf_bytes))
     if access == "refused":
         seed = replace(seed, ssh=replace(seed.ssh, sudo=True))
     return seed, facts

@@ -27,7 +27,7 @@ def is_draft(state: WorkflowState) -> bool:
         if corosync.conf is None:
             if corosync.running or corosync.conf_file is not None:  # the configuration is unknown
                 return False
-        elif _is_same_cluster(document, parse(corosync.conf.encode("latin-1"))):
+        elif _is_same_cluster(document, parse(corosync.conf_bytes)):
             return False
     return True
 

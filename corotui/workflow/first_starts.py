@@ -33,7 +33,7 @@ def _is_left_out(state: WorkflowState, name: str, foreign: Collection[str]) -> b
         return False
     for member, facts in state.facts.items():
         if facts.corosync.running and has_cluster_conf(facts) and member not in foreign:
-            document = parse((facts.corosync.conf or "").encode("latin-1", "replace"))
+            document = parse(facts.corosync.conf_bytes)
             listed = listed_machines(state, document)
             # An entry that matches no machine may be this node, with the address that it had before.
             return bool(listed) and None not in listed and name not in listed
@@ -46,7 +46,7 @@ def clone_findings(state: WorkflowState, foreign: Collection[str]) -> Iterator[F
     for name, facts in state.facts.items():
         if name in foreign or not (facts.corosync.running and has_cluster_conf(facts)):
             continue
-        document = parse((facts.corosync.conf or "").encode("latin-1", "replace"))
+        document = parse(facts.corosync.conf_bytes)
         listed = listed_machines(state, document)
         if not listed or name in listed or not facts.has_read(Topic.ADDRESSES):
             continue
@@ -59,8 +59,8 @@ def clone_findings(state: WorkflowState, foreign: Collection[str]) -> Iterator[F
         if may_be_member and name not in added:
             continue
         manual = (
-            f"On {name}, run `systemctl stop pacemaker; systemctl disable --now corosync`. If it has the host name of "
-            "a member, change that too."
+            f"On {name}, run `systemctl disable --now pacemaker; systemctl disable --now corosync`. If it has the host "
+            "name of a member, change that too."
         )
         yield Finding(
             Severity.ERROR,

@@ -32,7 +32,7 @@ from corotui.workflow.power import PowerQueries
 
 def running_conf(facts: Mapping[str, NodeFacts]) -> bytes:
     """Return the corosync.conf that most nodes have, which may differ from the directory's. Raises RefusedError."""
-    confs = Counter(node.corosync.conf.encode("latin-1", "replace") for node in facts.values() if node.corosync.conf)
+    confs = Counter(node.corosync.conf_bytes for node in facts.values() if node.corosync.conf)
     if not confs:
         for node, own in facts.items():
             if cause := cause_of(own.gaps, Topic.CONF):

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
+from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.errors import AuthenticationError
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
@@ -156,6 +157,8 @@ def _software(state: WorkflowState) -> _Result:
     if len(versions) > 1:
         summary = f"different versions: {', '.join(sorted(versions))}"
         return _Result(StepState.NEEDS_ATTENTION, summary, is_tolerated=True)
+    if not all(facts.has_read(Topic.PROGRAMS) for facts in state.facts.values()):
+        return _Result(StepState.TODO, "not tested: what the service starts", is_tolerated=True)
     return _Result(_done_or_stale(state), f"corosync {versions.pop()}")
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.model import Install
 from corotui.stack.facts.model import PackageCheck, PackageUse, Service
 from corotui.stack.facts.startup import parse_startup
@@ -97,6 +98,18 @@ def test_masked_pacemaker_has_a_fix():
 def test_old_resources_are_found_beside_the_old_corosync_conf():
     state = with_pacemaker(used(corosync=corosync(conf_of("old", 3, 4), running=0), stored_resources=("db",)))
     assert "pacemaker-old-resources" in [refusal.code for refusal in setup_refusals(state)]
+
+
+def test_libraries_are_checked_for_a_packaged_corosync_in_any_system_directory():
+    packaged = replace(facts("node3").corosync, path="/usr/bin/corosync")
+    state = used("", "library libknet.so.1 /usr/local/lib/libknet.so.1", corosync=packaged)
+    assert [refusal.code for refusal in setup_refusals(state)] == ["library-shadowed"]
+
+
+def test_software_has_no_tick_if_the_program_of_the_service_was_not_read():
+    gap = QueryGap("node3", Topic.PROGRAMS, ToolFailure("systemctl", FailureKind.FAILED))
+    status = step_status(used(gaps=(gap,)), Step.SOFTWARE)
+    assert (status.state, status.is_passable) == (StepState.TODO, True)
 
 
 @pytest.mark.parametrize(("boot_id", "copied", "is_same"), [("a", True, True), ("b", True, False), ("a", False, False)])

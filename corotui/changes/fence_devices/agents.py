@@ -16,7 +16,7 @@ from corotui.engine.approve.refusal import Refusal
 from corotui.errors import RefusedError
 from corotui.setup.prerequisites.distributions import advice_for
 from corotui.setup.prerequisites.fence_agents import agent_words, install_fence_agent
-from corotui.setup.prerequisites.package_checks import check_packages, describe_enabling
+from corotui.setup.prerequisites.package_checks import check_packages, describe_enabling, removal
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.model import NodeFacts, PackageUse
@@ -98,6 +98,9 @@ def _refuse_unavailable(agent: str, facts: Mapping[str, NodeFacts]) -> Refusal |
         for check in node_facts.package_checks or ():
             if check.can_install is False:
                 failed[node] = check
+            elif check.removed:
+                conflict = removal(node, check)
+                return Refusal("fence-agent-missing", conflict.what, node, conflict.remedies[0].manual)
     if not failed:
         return None
     node, check = next(iter(failed.items()))

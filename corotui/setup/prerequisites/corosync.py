@@ -53,7 +53,7 @@ def has_pacemaker(facts: NodeFacts) -> bool:
 def has_sample_conf(facts: NodeFacts) -> bool:
     """Return True if the node has a package's default corosync.conf, which belongs to no cluster."""
     corosync = facts.corosync
-    conf = (corosync.conf or "").encode("latin-1", "replace")
+    conf = corosync.conf_bytes
     return corosync.sample or summarize(conf, corosync.release or DEFAULT_RELEASE).is_package_sample
 
 
@@ -241,7 +241,7 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
         )
     elif corosync.running:
         name = _conf_value(corosync.conf, "cluster_name")
-        document = parse((corosync.conf or "").encode())
+        document = parse(corosync.conf_bytes)
         # 1.x lists every node once for each ring, and none with multicast.
         count = len(conf_nodes(document)) or max(map(len, member_addresses(document)), default=0)
         cluster = f'cluster "{name}"' if name else "unnamed cluster"
@@ -274,7 +274,7 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
     corosync = facts.corosync
     if corosync.sample or corosync.conf is None:
         return
-    conf = corosync.conf.encode("latin-1")
+    conf = corosync.conf_bytes
     named = log_directories(summarize(conf, corosync.release or DEFAULT_RELEASE).logfiles)
     for directory in {"/var/log/cluster", "/var/log/corosync"}.intersection(named).difference(facts.directories):
         yield Finding(

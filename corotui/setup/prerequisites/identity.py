@@ -15,10 +15,11 @@ def twin_of(node: str, facts: Mapping[str, NodeFacts]) -> str:
     Containers and restored snapshots can share a boot ID, and cloned machines their addresses, so both must be equal.
     """
     own = facts[node]
-    if not own.boot_id or not own.addresses():
+    addresses = _addresses(own)
+    if not own.boot_id or not addresses:
         return ""
     for name, other in facts.items():
-        if name != node and other.boot_id == own.boot_id and _addresses(other) == _addresses(own):
+        if name != node and other.boot_id == own.boot_id and _addresses(other) == addresses:
             return name
     return ""
 

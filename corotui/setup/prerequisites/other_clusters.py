@@ -51,7 +51,7 @@ def findings(
     else:
         own = ClusterIdentity.of(conf)
     for node, node_facts in facts.items():
-        present = (node_facts.corosync.conf or "").encode("latin-1", "replace")
+        present = node_facts.corosync.conf_bytes
         if not present or present == conf or hashlib.sha256(present).hexdigest() in known_digests:
             continue
         other = ClusterIdentity.of(present)

@@ -78,7 +78,8 @@ set -- "$cache"/*.deb
 [ ! -e "$1" ] || {{ limit 30 ln -st "$archives" "$@" && [ -L "$archives/${{1##*/}}" ]; }} || exit {not_tested}
 get() {{ accepting 100 answer_of 80 apt-get -q {options} -o Dir::Cache::archives="$archives" "$@" 2>&1 </dev/null; }}
 offered() {{
-    get -s install {words} | sed -n 's/^Remv \\([^ ]*\\).*/corotui: removes \\1/p'
+    result=$(get -s install {words}) || {{ printf '%s\\n' "$result"; exit {not_tested}; }}
+    printf '%s\\n' "$result" | sed -n 's/^Remv \\([^ ]*\\).*/corotui: removes \\1/p'
     output_of -v 30 apt-cache policy corosync pacemaker |
         sed -n '/^[a-z]*:$/h; /^ *Candidate:/{{ H; g; s/:.*Candidate://; s/^/corotui: /p; }}'
     exit 0
@@ -152,18 +153,10 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
     except CommandStoppedError:
         return PackageCheck(use, subject, None, f"{os.package_tool} did not answer within {_SECONDS:.0f} s.")
     result = answer.output
-    if result.ok:
-        check = PackageCheck(use, subject, True, lock=_lock_in(result.text))
-        check = replace(check, disabled_repositories=_noted(_ENABLE, result.text))
-        if use is not PackageUse.CLUSTER:
-            return check
-        check = replace(check, removed=_noted(_REMOVED, result.text))
-        check = replace(check, pacemaker_version="".join(_noted(_OFFERED, result.text)[:1]))
-        if "corosync" not in words.split():  # it will be built, or is installed
-            return check
-        return replace(check, corosync_version="".join(_noted(_OFFERED_COROSYNC, result.text)[:1]))
+    if result.ok and not answer.gaps:
+        return _passed(use, subject, words, result.text)
     printed = [line for line in lines_of(result.text) if not line.startswith("corotui: ")]
-    if answer.gaps and not any(printed):
+    if answer.gaps and (result.ok or not any(printed)):
         return PackageCheck(use, subject, None, f"{answer.gaps[0].failure.full_clause}.")
     reason = error_summary("\n".join([*printed, result.error_text]), most=_MAX_REASON)
     if result.exit_code == _NOT_TESTED:
@@ -171,6 +164,20 @@ async def check_packages(shell: Shell, os: Os, use: PackageUse, subject: str, wo
     named = set(re.split(r"[\s:=,]+", "\n".join(printed)))
     held = tuple(name for name in _noted(_HELD, result.text) if name in named)
     return PackageCheck(use, subject, False, reason, is_download_error=result.exit_code == _NOT_DOWNLOADED, held=held)
+
+
+def _passed(use: PackageUse, subject: str, words: str, output: str) -> PackageCheck:
+    """Return what the script has noted about an installation whose packages it has downloaded."""
+    check = PackageCheck(use, subject, True, lock=_lock_in(output))
+    check = replace(check, disabled_repositories=_noted(_ENABLE, output))
+    # Only apt removes a conflicting package without being told to. dnf and zypper fail instead.
+    check = replace(check, removed=_noted(_REMOVED, output))
+    if use is not PackageUse.CLUSTER:
+        return check
+    check = replace(check, pacemaker_version="".join(_noted(_OFFERED, output)[:1]))
+    if "corosync" not in words.split():  # it will be built, or is installed
+        return check
+    return replace(check, corosync_version="".join(_noted(_OFFERED_COROSYNC, output)[:1]))
 
 
 def _noted(pattern: re.Pattern[str], output: str) -> tuple[str, ...]:
@@ -233,7 +240,8 @@ def unavailable(facts: NodeFacts, check: PackageCheck) -> Finding:
     )
 
 
-def _removal(node: str, check: PackageCheck) -> Finding:
+def removal(node: str, check: PackageCheck) -> Finding:
+    """Return the error for a check whose installation would remove other packages."""
     manual = f"Find out whether {node} still needs that software. If not, uninstall it yourself."
     return Finding(
         Severity.ERROR,
@@ -253,7 +261,7 @@ def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
             if not check.can_install:
                 yield unavailable(node_facts, check)
             if check.removed:
-                yield _removal(node, check)
+                yield removal(node, check)
             if check.lock:
                 what = f"Another program is changing packages on {node}. The installation will wait for it."
                 yield Finding(Severity.WARNING, "package-lock-held", what, node=node, why=check.lock, basis=REPORTED)

@@ -26,7 +26,7 @@ _HARMLESS = regex(
     "|ConditionKernelCommandLine=!nocluster|Requires=network-online.target"
 )
 """The unit settings that cannot prevent a start or cut the daemon off. ExecStart has checks of its own."""
-_PACKAGED_PROGRAM = "/usr/sbin/corosync"
+_PACKAGED_DIRECTORIES = ("/usr/sbin/", "/usr/bin/", "/sbin/", "/bin/")
 _CHANGE_SESSIONS = 2
 _CONSOLE_SESSIONS = 4
 """The console also has one session for the node's reports, and one for its log."""
@@ -93,7 +93,9 @@ def _altered_service(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Find
     risky = _risky_settings(facts[node])
     if not risky:
         return
-    everywhere = set.intersection(*({_label(item) for item in _risky_settings(own)} for own in facts.values()))
+    everywhere = set(map(_label, risky))
+    for other in facts.values():
+        everywhere &= set(map(_label, _risky_settings(other)))
     unusual = [setting for setting in risky if _label(setting) not in everywhere]
     shown = unusual or risky
     files = list(dict.fromkeys(setting.source for setting in shown))
@@ -114,8 +116,8 @@ def _altered_service(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Find
 
 
 def _options(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    # The last assignment of a variable counts.
-    for setting in {variable.name: variable for variable in facts.startup.variables}.values():
+    last_assignments = {variable.name: variable for variable in facts.startup.variables}
+    for setting in last_assignments.values():
         usual = _FILE_VARIABLES.get(setting.name)
         if usual is None:
             yield from _wrong_options(node, facts, setting.value, setting.source)
@@ -178,7 +180,8 @@ def _two_installations(node: str, in_path: Sequence[str], of_service: str) -> Fi
 def _libraries(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     """Libraries that all nodes have are probably intended, and a corosync that was built by hand needs its own."""
     paths = facts[node].startup.local_libraries
-    if not paths or facts[node].corosync.path not in ("", _PACKAGED_PROGRAM):
+    program = facts[node].corosync.path
+    if not paths or (program and not program.startswith(_PACKAGED_DIRECTORIES)):
         return
     is_intended = all(own.startup.local_libraries == paths for own in facts.values())
     patterns = format_list([f"{path}*" for path in paths])

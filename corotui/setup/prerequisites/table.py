@@ -38,7 +38,9 @@ def _system(facts: NodeFacts) -> str | None:
     return facts.os.short_name or None
 
 
-def _root(facts: NodeFacts) -> str:
+def _root(facts: NodeFacts) -> str | None:
+    if not facts.has_read(Topic.SSH):
+        return None
     return "root" if facts.uid == 0 else "sudo"
 
 
@@ -50,7 +52,7 @@ def _cluster(facts: NodeFacts) -> str | None:
 
 
 def _service(facts: NodeFacts) -> str | None:
-    return facts.service_manager.value if facts.has_read(Topic.SERVICE) else None
+    return facts.service_manager.value if facts.has_read(Topic.SERVICE, Topic.PROGRAMS) else None
 
 
 def _packages(facts: NodeFacts) -> str | None:

@@ -16,7 +16,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError
 from corotui.setup.prerequisites.build_node import unsigned_findings
-from corotui.setup.prerequisites.package_checks import check_packages, unavailable
+from corotui.setup.prerequisites.package_checks import check_packages, removal, unavailable
 from corotui.setup.source import build_user
 from corotui.setup.source.archives import ByteCounter, fetch_all
 from corotui.setup.source.build_plan import (
@@ -139,6 +139,8 @@ def refuse_unavailable(targets: Sequence[PlatformPlan], facts: Mapping[str, Node
     for target in targets:
         if target.check is not None and target.check.can_install is False:
             raise refusal_of(unavailable(facts[target.build_node], target.check))
+        if target.check is not None and target.check.removed:
+            raise refusal_of(removal(target.build_node, target.check))
 
 
 def refusal_of(finding: Finding) -> RefusedError:

@@ -28,6 +28,8 @@ from corotui.stack.facts.pmxcfs import parse_pmxcfs
 from corotui.stack.facts.startup import parse_startup
 
 _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosync-keygen", "corosync-objctl")
+_STARTUP_SECTIONS = ("startup", "libraries", "service-program", "sshd")
+"""Each of them runs another tool, whose failure must not hide the answers of the others."""
 
 PROXMOX = "proxmox"
 PROXMOX_HA = "proxmox-ha"
@@ -47,6 +49,9 @@ _TOPICS = {
     "service": Topic.SERVICE,
     "drop-ins": Topic.SERVICE,
     "startup": Topic.SERVICE,
+    "libraries": Topic.PROGRAMS,
+    "service-program": Topic.PROGRAMS,
+    "sshd": Topic.SSH,
     "processes": Topic.PROCESSES,
     "conf": Topic.CONF,
     "conf-file": Topic.CONF,
@@ -108,7 +113,7 @@ def parse_facts(
         ),
         service_manager=daemons.service_manager(text("service")),
         corosync=_corosync(conf, texts, programs, running),
-        startup=parse_startup(text("drop-ins"), text("startup")),
+        startup=parse_startup(text("drop-ins"), "\n".join(map(text, _STARTUP_SECTIONS))),
         pacemaker_running=bool(daemons.processes(text("processes"), "pacemakerd")),
         pacemaker_enabled=daemons.pacemaker_enabled(text("service")),
         pacemaker_follows=daemons.pacemaker_follows(text("service")),
@@ -267,7 +272,7 @@ def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
     corosync = facts.corosync
     if corosync.conf is None or corosync.conf_file is None:
         return None
-    text = corosync.conf.encode("latin-1")
+    text = corosync.conf_bytes
     if len(text) != corosync.conf_file.size:
         # The facts contain only the beginning of an oversized file.
         raise WorkError(

@@ -260,6 +260,11 @@ class Corosync:
     """Encryption and transport features from `corosync -v`, named as in `conf.version.FEATURES`."""
 
     @property
+    def conf_bytes(self) -> bytes:
+        """The bytes of `conf`, or none if the file does not exist."""
+        return (self.conf or "").encode("latin-1", "replace")
+
+    @property
     def enforces_encryption(self) -> bool:
         """True if corosync is installed and was built to require encryption."""
         return self.release is not None and self.release.enforces_encryption

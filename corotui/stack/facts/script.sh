@@ -86,18 +86,32 @@ unit_settings() {
     done
 }
 
-# What a start of corosync would use. A node that runs a cluster has shown that already.
-startup() {
+# if_new COMMAND: read what a start of corosync would use. A node that runs a cluster has shown that already.
+if_new() {
     first=
     [ ! -f "$ETC/corosync/corosync.conf" ] || read -r first <"$ETC/corosync/corosync.conf"
     case $first in "# Please read the "*) ;; *) [ -z "$corosync_pids" ] || return 0 ;; esac
-    [ ! "$ETC/systemd/system/pacemaker.service" -ef /dev/null ] || echo pacemaker-masked
-    remote_node && echo pacemaker-remote
-    ! have ldconfig || limit 3 ldconfig -p | while read -r name path; do
+    "$1"
+}
+
+libraries() {
+    have ldconfig || return 0
+    answer_of 3 ldconfig -p | while read -r name path; do
         case $name in
         libknet.so.1 | libqb.so.100 | libcorosync_common.so.4 | libcmap.so.4 | libcpg.so.4) echo "library $name ${path##*=> }" ;;
         esac
     done
+}
+
+# Only root can read sshd's configuration. A block that matches the client's address is not evaluated.
+ssh_sessions() {
+    [ -O / ] && have sshd || return 0
+    answer_of 3 sshd -T -C "user=${SUDO_USER:-root},host=localhost,addr=127.0.0.1" | grep '^maxsessions ' || :
+}
+
+startup() {
+    [ ! "$ETC/systemd/system/pacemaker.service" -ef /dev/null ] || echo pacemaker-masked
+    remote_node && echo pacemaker-remote
     for path in "$ETC/corosync" /var/lib/corosync; do
         [ -d "$path" ] || ! { [ -e "$path" ] || [ -L "$path" ]; } || echo "wrong-type $path"
     done
@@ -116,9 +130,6 @@ startup() {
             esac
         done <"$path"
     done
-    # Only root can read sshd's configuration. A block that matches the client's address is not evaluated.
-    [ ! -O / ] || accepting "any 127" limit 3 sshd -T -C "user=${SUDO_USER:-root},host=localhost,addr=127.0.0.1" | grep '^maxsessions '
-    service_program
 }
 
 # Succeed if Pacemaker Remote runs or starts at boot. The kernel shortens the name of its process.
@@ -472,7 +483,10 @@ section conf-file file "$ETC/corosync/corosync.conf"
 section authkey authkey
 section sample sample
 section drop-ins unit_settings
-section startup startup
+section startup if_new startup
+section libraries if_new libraries
+section service-program if_new service_program
+section sshd if_new ssh_sessions
 section addresses addresses
 section links links
 section routes routes

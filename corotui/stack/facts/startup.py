@@ -63,7 +63,7 @@ class Startup:
 
 
 def parse_startup(drop_ins: str, startup: str) -> Startup:
-    """Parse the sections `drop-ins` and `startup` of the facts script."""
+    """Parse the section `drop-ins` of the facts script, and the lines of its sections about a new node."""
     values: dict[str, list[str]] = {}
     for line in _lines(startup):
         key, _, value = line.partition(" ")

@@ -305,7 +305,7 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
 def _links(facts: NodeFacts) -> list[list[str]]:
     """Return the resolved addresses from the node's corosync.conf, grouped by link and IP version."""
     links: dict[tuple[int, int], list[str]] = {}
-    for node in conf_nodes(parse_conf((facts.corosync.conf or "").encode("latin-1")))[:_MAX_ROUTE_LOOKUPS]:
+    for node in conf_nodes(parse_conf(facts.corosync.conf_bytes))[:_MAX_ROUTE_LOOKUPS]:
         for link, text in node.addresses.items():
             for ip in resolved(facts, text):
                 links.setdefault((link, ip.version), []).append(str(ip))
