@@ -55,8 +55,15 @@ class CorotuiError(Exception):
         self.next_step = next_step
 
     def __str__(self) -> str:
+        return self._sentences(self.changed)
+
+    def among_changes(self) -> str:
+        """Return the message for an operation whose other parts have changed something."""
+        return self._sentences("") if self.changed == NOTHING_CHANGED else str(self)
+
+    def _sentences(self, changed: str) -> str:
         where = f"{self.node}: " if self.node else ""
-        return " ".join(with_period(part) for part in (where + self.what, self.changed, self.next_step) if part)
+        return " ".join(with_period(part) for part in (where + self.what, changed, self.next_step) if part)
 
     def for_node(self, node: str) -> Self:
         """Return a copy of this error for another node that is affected by the same cause."""

@@ -75,6 +75,7 @@ class Nodes(Operations):
         async with self.store.busy("gathering facts from the nodes"):
             if again:
                 self.shells.forget_failures()
+                await self._close_limited_connections()
             self.store.update(checking=frozenset(self.state.node_names if names is None else names))
             try:
                 await self.refresh_facts(names)
@@ -82,6 +83,12 @@ class Nodes(Operations):
                 self.store.update(checking=frozenset())
             if packages:
                 await self.check_packages(again=True)
+
+    async def _close_limited_connections(self) -> None:
+        """A connection keeps the MaxSessions of its login, also after the operator has corrected sshd's setting."""
+        for name, facts in self.state.facts.items():
+            if facts.startup.lacks_ssh_sessions:
+                await self.shells.disconnect(name)
 
     async def check_packages(self, *, again: bool = False) -> None:
         """Ask the package managers for what the set-up would install. Unless `again`, checks that passed are kept."""

@@ -1,4 +1,4 @@
-"""A prerequisite gets no tick if one of its programs gives no answer."""
+"""A prerequisite gets no tick if one of its programs gives no answer, or if its fix has no effect yet."""
 
 from __future__ import annotations
 
@@ -8,7 +8,11 @@ import re
 import pytest
 
 from corotui import practice as practice_clusters
+from corotui.directory.directory import Directory
 from corotui.practice import Shape
+from corotui.ssh.prompts import NonInteractive
+from corotui.workflow.state import Step
+from corotui.workflow.workflow import Workflow
 from tests.support.nodes.cli_runner import corotui, directory
 from tests.support.nodes.ring_setup import inside
 
@@ -57,3 +61,21 @@ def test_row_has_no_tick_if_its_program_gives_no_answer(machines, tmp_path, prog
         inside(machines, "node2", f"mv {real}.real {real}")
     assert first == "✓"
     assert second != "✓"
+
+
+async def test_check_after_raising_max_sessions_uses_a_new_connection(machines, tmp_path):
+    setting = "/etc/ssh/sshd_config.d/00-sessions.conf"
+    workflow = Workflow(Directory(directory(machines, tmp_path / "db")), prompter=NonInteractive())
+    workflow.load()
+    try:
+        inside(machines, "node2", f"echo MaxSessions 1 >{setting}; systemctl restart ssh")
+        await workflow.nodes.discover(again=True)
+        assert "ssh-sessions" in [finding.code for finding in workflow.state.errors_of(Step.PREREQUISITES)]
+        inside(machines, "node2", f"rm {setting}; systemctl restart ssh")
+        await workflow.nodes.discover(again=True)
+        shell = (await workflow.shells.open()).ok["node2"]
+        async with shell.session("cat"):
+            assert (await shell.run("true")).ok
+    finally:
+        inside(machines, "node2", f"rm -f {setting}; systemctl restart ssh")
+        await workflow.close()

@@ -97,7 +97,8 @@ class FixFailedError(WorkError):
     """A remedy has failed. `results` shows which remedies have run."""
 
     def __init__(self, results: Sequence[FixResult]) -> None:
-        errors = [str(result.error) for result in results if result.error is not None]
+        describe = CorotuiError.among_changes if any(result.ok for result in results) else str
+        errors = [describe(result.error) for result in results if result.error is not None]
         super().__init__(" ".join(errors), changed=describe_results(results))
         self.results = tuple(results)
 

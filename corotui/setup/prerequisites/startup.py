@@ -17,7 +17,7 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.patterns import regex
 from corotui.stack.facts.model import NodeFacts
-from corotui.stack.facts.startup import StartSetting, Startup
+from corotui.stack.facts.startup import CONSOLE_SESSIONS, StartSetting, Startup
 
 _HARMLESS = regex(
     "Description|Documentation|After|Before|Wants|WantedBy|Also|Alias|Type|PIDFile|NotifyAccess|Kill.*|Restart.*"
@@ -28,8 +28,6 @@ _HARMLESS = regex(
 """The unit settings that cannot prevent a start or cut the daemon off. ExecStart has checks of its own."""
 _PACKAGED_DIRECTORIES = ("/usr/sbin/", "/usr/bin/", "/sbin/", "/bin/")
 _CHANGE_SESSIONS = 2
-_CONSOLE_SESSIONS = 4
-"""The console also has one session for the node's reports, and one for its log."""
 _FILE_VARIABLES = {"COROSYNC_MAIN_CONFIG_FILE": CONF_PATH, "COROSYNC_TOTEM_AUTHKEY_FILE": AUTHKEY_PATH}
 _TUNING_OPTIONS = {1: r"-[fp]+", 2: r"-[fprR]+|-P ?\S+", 3: r"-f|-l ?\S+"}
 """By major release, the options with which the daemon still starts and reads the usual files (exec/main.c)."""
@@ -55,13 +53,13 @@ def findings(facts: Mapping[str, NodeFacts], new: Collection[str], install: Inst
 
 
 def _ssh_sessions(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    allowed = facts.startup.ssh_sessions
-    if allowed is None or allowed >= _CONSOLE_SESSIONS:
+    if not facts.startup.lacks_ssh_sessions:
         return
-    why = f"A change needs one session for its lock and one for its commands. The console needs {_CONSOLE_SESSIONS}."
+    allowed = facts.startup.ssh_sessions or 0
+    why = f"A change needs one session for its lock and one for its commands. The console needs {CONSOLE_SESSIONS}."
     manual = (
         f"Find the setting on {node} with `grep -ri MaxSessions /etc/ssh`, and change it to 10, the default. Or end "
-        "sshd_config with `Match User NAME` and `MaxSessions 10`, for one user. Reload sshd, and restart corotui."
+        "sshd_config with `Match User NAME` and `MaxSessions 10`, for one user. Reload sshd, and check again."
     )
     yield Finding(
         Severity.ERROR if allowed < _CHANGE_SESSIONS else Severity.WARNING,

@@ -11,6 +11,8 @@ from corotui.classes import dataclass
 from corotui.cluster.text import lines_of, one_line, parse_int
 from corotui.patterns import regex
 
+CONSOLE_SESSIONS = 4
+"""The SSH sessions that the console needs on a node: two for a change, one for the reports, and one for the log."""
 _MAX_LINES = 100
 _NEXT_SETTING = regex(r" (?=[A-Z][A-Za-z]*(?:[= ]|$))")
 
@@ -60,6 +62,10 @@ class Startup:
     """True if Pacemaker Remote is running or enabled."""
     ssh_sessions: int | None = None
     """How many sessions sshd allows on one connection, or None if unknown."""
+
+    @property
+    def lacks_ssh_sessions(self) -> bool:
+        return self.ssh_sessions is not None and self.ssh_sessions < CONSOLE_SESSIONS
 
 
 def parse_startup(drop_ins: str, startup: str) -> Startup:

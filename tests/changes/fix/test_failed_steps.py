@@ -9,10 +9,10 @@ import pytest
 
 from corotui.changes.config.proxmox.database import backup_remedy
 from corotui.changes.config.proxmox.join import Join, join_remedies
-from corotui.changes.fix.remedies import FixFailedError, run_remedies
+from corotui.changes.fix.remedies import FixFailedError, FixResult, run_remedies
 from corotui.cluster.finding import Remedy, Risk
 from corotui.conf.document import ConfNode
-from corotui.errors import CommandTimeoutError, NodeUnreachableError
+from corotui.errors import NOTHING_CHANGED, CommandTimeoutError, NodeUnreachableError
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell, Reply, Request
 
@@ -88,3 +88,9 @@ async def test_error_lists_as_completed_only_the_steps_that_have_succeeded() -> 
     assert [remedy.title in completed for remedy in remedies] == [True, False, False]
     assert [remedy.title in not_started for remedy in remedies] == [False, False, True]
     assert error.to_json()["error"] == "WorkError"
+
+
+def test_error_reports_that_nothing_was_changed_only_if_no_step_has_succeeded() -> None:
+    failed = FixResult(FIREWALL, "node2", NodeUnreachableError("not connected", node="node2", stage="run"))
+    assert NOTHING_CHANGED in str(FixFailedError([failed]))
+    assert NOTHING_CHANGED not in str(FixFailedError([FixResult(FIREWALL, "node1"), failed]))
