@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from corotui.monitor.overview.model import unfenceable_nodes
+from corotui.stack.power.matrix import PowerReason
 from corotui.workflow.state import WorkflowState
 
 if TYPE_CHECKING:
@@ -59,6 +60,12 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
     if matrix.targets and all(map(matrix.is_confirmed, matrix.targets)):
         return FencingStage.UNPROVEN
     return FencingStage.UNTESTABLE
+
+
+def lacks_a_device(state: WorkflowState) -> bool:
+    """True if the last check of the devices has found a node that none of them covers."""
+    problems = () if state.power is None else state.power.matrix.problems
+    return any(problem.reason is PowerReason.NO_DEVICE for problem in problems)
 
 
 def last_fencings(state: WorkflowState) -> dict[str, LastTest]:

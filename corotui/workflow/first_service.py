@@ -32,6 +32,8 @@ class ServiceStage(Enum):
     """The address has moved. It is not known yet whether another node reaches it."""
     NOT_REACHED = auto()
     """The check has failed, or was not possible."""
+    FENCING_UNTESTED = auto()
+    """The address answers, but a node, such as one that was added later, has not passed a real fencing."""
     REACHED = auto()
 
 
@@ -65,7 +67,11 @@ def _address_stage(state: WorkflowState, now: float) -> ServiceStage:
     check = state.address_check
     if check is None or check.move != move or check.reach is None:
         return ServiceStage.CHECKING
-    return ServiceStage.REACHED if check.reach.is_reached else ServiceStage.NOT_REACHED
+    if not check.reach.is_reached:
+        return ServiceStage.NOT_REACHED
+    if fencing_stage(state) is FencingStage.UNPROVEN:
+        return ServiceStage.FENCING_UNTESTED
+    return ServiceStage.REACHED
 
 
 def _is_calm(state: WorkflowState) -> bool:

@@ -12,7 +12,7 @@ from corotui.cluster.destination import is_named_by_address
 from corotui.cluster.finding import NOT_ROOT, SETUP_OBSTACLES, Finding
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count
-from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage
+from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, lacks_a_device
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import PREPARATION_STEPS, link_warnings, open_step_before, step_status
@@ -229,6 +229,8 @@ def _fencing(state: WorkflowState) -> NextAction:
         return NextAction("Recover the interrupted change", NextActionKind.RECOVER)
     stage = fencing_stage(state)
     if stage is FencingStage.DISABLED and not fence_devices(state):
+        return _ADD_DEVICES
+    if stage is FencingStage.FAILING and lacks_a_device(state):  # as after an addition; another check cannot help
         return _ADD_DEVICES
     return _FENCING_ACTIONS[stage]
 

@@ -8,10 +8,12 @@ import pytest
 
 from corotui.changes.fence_devices.form import FenceForm
 from corotui.changes.fence_devices.requests import AddDevicesRequest, InstallAgentRequest, RemoveDevicesRequest
+from corotui.cluster.finding import Severity
 from corotui.cluster.model import Install
 from corotui.console.dialogs.fence_form import FenceDeviceForm
 from corotui.console.session import READONLY_REASON
 from corotui.diagnosis.review.model import TrialStatus
+from corotui.stack.power.matrix import PowerProblem, PowerReason
 from corotui.workflow.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from tests.support import console_states, fencing_states
@@ -177,3 +179,10 @@ async def test_interrupted_change_can_be_recovered(keys: tuple[str, ...], undo: 
     async with console(fencing_states.interrupted()) as ui:
         await ui.press(*keys, "y")
         assert ("recover", undo) in ui.workflow.calls
+
+
+def test_enter_adds_a_device_for_a_node_that_has_none() -> None:
+    problem = PowerProblem(PowerReason.NO_DEVICE, Severity.ERROR, ("node3",))
+    uncovered = checked(replace(fencing_states.matrix(), problems=(problem,)))
+    assert main_action(uncovered).kind is NextActionKind.ADD_DEVICES
+    assert main_action(checked(fencing_states.unreachable())).kind is NextActionKind.CHECK_DEVICES

@@ -10,6 +10,7 @@ import pytest
 from corotui.changes.actions.address_reach import Reach, ReachKind
 from corotui.changes.actions.record import ActionRecord, read_record
 from corotui.changes.actions.requests import AddressRequest, TrialRequest
+from corotui.diagnosis.review.model import TrialStatus
 from corotui.errors import UsageError
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.health import HealthState, cluster_health
@@ -18,6 +19,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.workflow.first_service import ServiceStage, example_address, last_move, service_stage
 from corotui.workflow.state import AddressCheck
+from tests.support import fencing_states
 from tests.support.overviews import DB, VIP, with_services
 from tests.support.states import NOW
 
@@ -67,6 +69,17 @@ def test_set_up_is_complete_only_after_another_node_has_reached_the_address(kind
     assert service_stage(state, NOW) is ServiceStage.CHECKING
     expected = ServiceStage.REACHED if kind is ReachKind.REACHED else ServiceStage.NOT_REACHED
     assert service_stage(checked(state, kind), NOW) is expected
+
+
+@pytest.mark.parametrize(
+    ("status", "stage"),
+    [(TrialStatus.NEVER, ServiceStage.FENCING_UNTESTED), (TrialStatus.PASSED, ServiceStage.REACHED)],
+)
+def test_set_up_is_not_complete_while_a_node_has_not_passed_a_fencing(status, stage):
+    cib = replace(fencing_states.CIB, resources=WITH_ADDRESS.resources)
+    fencing = fencing_states.checked(cib=cib, status=status)
+    state = replace(with_address(moved(), cib=cib), power=fencing.power, review=fencing.review)
+    assert service_stage(checked(state, ReachKind.REACHED), NOW) is stage
 
 
 def test_result_does_not_count_for_another_move():

@@ -14,7 +14,7 @@ from corotui.diagnosis.incidents.changes import find_changes
 from corotui.diagnosis.incidents.division import find_episodes
 from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.fix_notes import fix_time, noted_fix
-from corotui.diagnosis.incidents.index import EventIndex
+from corotui.diagnosis.incidents.index import EventIndex, Reboot
 from corotui.diagnosis.incidents.model import (
     Confidence,
     DowntimeEnding,
@@ -106,12 +106,20 @@ def _fencings(incidents: Sequence[Incident]) -> Iterator[RingEvent]:
 
 def _reboots(index: EventIndex) -> Iterator[RingEvent]:
     for reboot in index.reboots:
-        if reboot.last_line is None and not index.between(-inf, reboot.at - _LONGEST_DETECTION):
-            continue  # the logs of all nodes begin here
+        if reboot.last_line is None and not _was_missed(index, reboot):
+            continue  # this may be the first boot of a new node
         is_unexpected = reboot.orderly is False
         severity = Severity.WARNING if is_unexpected else Severity.INFO
         fields = EventFields(cause=EventCause.NO_SHUTDOWN if is_unexpected else None)
         yield RingEvent(reboot.at, EventKind.NODE_REBOOTED, severity, reboot.node, fields)
+
+
+def _was_missed(index: EventIndex, reboot: Reboot) -> bool:
+    """True if another node has logged the departure or the fencing of a node whose own log begins with its boot."""
+    for event in index.between(-inf, reboot.at + _LONGEST_DETECTION):
+        if reboot.node in index.names.left(event) or (event.target == reboot.node and event.at < reboot.at):
+            return True
+    return False
 
 
 def _recoveries(index: EventIndex, incidents: Sequence[Incident]) -> list[RingEvent]:

@@ -78,9 +78,9 @@ class _Operation:
 class GraphReader:
     """Reads successive transitions. Actions on fence devices are omitted."""
 
-    def __init__(self, before: Pacemaker) -> None:
-        """`before` is the state before the first transition."""
-        self._placement = _Placement(before)
+    def __init__(self, before: Pacemaker, after: Pacemaker | None = None) -> None:
+        """The states are those around the first transition. Only `after` has the resources that a scenario creates."""
+        self._placement = _Placement(before, after or before)
         self.actions: list[Action] = []
         """The actions of all transitions, in order."""
         self.probed: tuple[str, ...] = ()
@@ -136,9 +136,12 @@ def _operations(graph: ET.Element) -> Iterator[_Operation]:
 class _Placement:
     """Follows where resources run, because a pseudo event does not name the node on which it stops a resource."""
 
-    def __init__(self, before: Pacemaker) -> None:
+    def __init__(self, before: Pacemaker, after: Pacemaker) -> None:
         self._active = {resource.name: list(resource.nodes) for resource in before.service_resources}
         self._promoted = {resource.name: list(resource.promoted) for resource in before.service_resources}
+        for resource in after.service_resources:
+            self._active.setdefault(resource.name, [])
+            self._promoted.setdefault(resource.name, [])
         self._absent = [node.name for node in before.nodes if not node.online or node.unclean]
         self._guests = [node.name for node in before.nodes if node.is_remote]
         self._clones = {resource.name for resource in before.service_resources if resource.is_clone}

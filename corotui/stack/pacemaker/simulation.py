@@ -129,7 +129,7 @@ async def simulate(shell: Shell, cib: CibCopy, scenario: Scenario) -> Simulation
     transition = await _run_transition(shell, current, supposed, limit)
     before = transition.before
     assert before is not None
-    reader = GraphReader(before)
+    reader = GraphReader(before, transition.after)
     actions = reader.read(transition.graph)
     for _ in range(_MAX_TRANSITIONS - 1):
         if not actions or not (cib.config.remote_nodes or _blocked_shutdowns(transition)):

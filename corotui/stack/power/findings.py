@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import REPORTED, SEEN
@@ -22,6 +23,7 @@ class _Wording:
     """A sentence with the fields devices, nodes, targets, agents and addresses."""
     advice: str = ""
     why: str = ""
+    title: str = "correct the fence device"
 
 
 _WORDINGS = {
@@ -112,6 +114,7 @@ _WORDINGS = {
         "No fence device covers {targets}",
         "Run `corotui fencing add`, or correct the host list, constraints and fencing levels of the node's device.",
         "If such a node fails, Pacemaker cannot fence it.",
+        "add a fence device",
     ),
     PowerReason.NO_STATUS: _Wording(
         "fence-not-testable", "{devices} cannot be tested", why="{agents} cannot report a power state."
@@ -136,6 +139,11 @@ _WORDINGS = {
         why="corotui stops after rejected logins, so that the account is not locked, and after ten minutes.",
     ),
 }
+_PATH_REASONS = (PowerReason.UNREACHABLE, PowerReason.REFUSED, PowerReason.TIMEOUT)
+_PATH_ADVICE = (
+    "The device works. Check the outgoing firewall rules and the routes of {nodes}, and whether the device accepts "
+    "only certain addresses."
+)
 _AWS_ROLE = (
     "Attach an instance role that allows ec2:DescribeInstances, ec2:StopInstances and ec2:StartInstances. The agent "
     "prints the same error for wrong keys and for a missing permission. See `corotui man ec2`."
@@ -178,8 +186,10 @@ def _finding(problem: PowerProblem) -> Finding:
     why = (wording.why or _FAILURE_EFFECT).format_map(fields)
     if problem.working_nodes:
         why += f" The same query succeeds from {_names(problem.working_nodes)}."
+        if problem.reason in _PATH_REASONS:
+            wording = replace(wording, title=f"let {fields['nodes']} reach the fence device", advice=_PATH_ADVICE)
     advice = _AGENT_ADVICE.get((fields["agents"], problem.reason), wording.advice)
-    remedies = (Remedy("correct the fence device", manual=advice.format_map(fields)),) if advice else ()
+    remedies = (Remedy(wording.title, manual=advice.format_map(fields)),) if advice else ()
     return Finding(
         problem.severity,
         wording.code,

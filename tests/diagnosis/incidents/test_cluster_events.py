@@ -33,6 +33,14 @@ def test_fencing_promotion_and_reboot_become_events() -> None:
     assert Hook(kinds=(EventKind.NODE_FENCED,), events=("b *",)).matches(fenced)
 
 
+def test_boot_without_earlier_lines_is_a_reboot_only_if_the_node_was_missed() -> None:
+    boot = "300 b kernel Linux version 6.1.0"
+    new_node = logged_events(log_set("50 ac corosync [QUORUM] Members[2]: 1 3", boot), START)
+    assert new_node.events == ()
+    volatile_journal = logged_events(log_set(LOST_FIRST, boot), START)
+    assert volatile_journal.events[-1].kind is EventKind.NODE_REBOOTED
+
+
 def test_failed_fencing_keeps_its_time_when_pacemaker_retries() -> None:
     retry = "140 a fenced Operation 'reboot' targeting b by a for pacemaker-controld.7@a: Timer expired"
     first = logged_events(log_set(NOT_FENCED), START).events

@@ -10,6 +10,7 @@ from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.takeovers import agent_warnings, takeover_risks
 from corotui.stack.pacemaker.cib_history import NodeAttribute
 from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.floating_address import FloatingAddress
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
 from corotui.stack.pacemaker.simulation import Simulation
 from tests.support.cibs import (
@@ -54,6 +55,12 @@ async def test_unfencing_of_a_joining_node_is_not_a_fencing(tools: Tools) -> Non
     assert actions(joined) == ["unfence node3"]
     assert (joined.fenced, flags(joined)) == ((), set())
     assert (await tools.simulate(joined.cib, failing=("node3",))).fenced == ("node3",)
+
+
+async def test_start_of_a_created_resource_is_an_action(tools: Tools) -> None:
+    simulation = await tools.simulate(tools.started(cib("")), adds_address=FloatingAddress("192.0.2.50"))
+    (address,) = simulation.after.service_resources
+    assert actions(simulation) == [f"start addr {address.nodes[0]}"]
 
 
 async def test_node_is_unfenced_only_once_in_successive_stages(tools: Tools) -> None:

@@ -171,8 +171,11 @@ async def test_path_explains_a_silent_device(stubs: dict[str, str], reason: Powe
     nodes.install("node2", "echo Connection timed out >&2; exit 1")
     for program, body in stubs.items():
         nodes.stub("node2", program, body)
-    (problem,) = (await nodes.matrix(with_switch())).problems
+    matrix = await nodes.matrix(with_switch())
+    (problem,) = matrix.problems
     assert (problem.reason, problem.nodes, set(problem.working_nodes)) == (reason, ("node2",), {"node1", "node3"})
+    is_about_node = "routes of node2" in power_findings(matrix)[0].remedies[0].manual
+    assert is_about_node == (reason is not PowerReason.UNRESOLVED)
 
 
 async def test_hung_agent_is_stopped(nodes: MockNodes) -> None:
