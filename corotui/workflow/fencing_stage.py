@@ -87,6 +87,14 @@ def unproven_nodes(state: WorkflowState) -> tuple[str, ...]:
     return tuple(node for node in state.node_names if node not in proven)
 
 
+def never_fenced_nodes(state: WorkflowState) -> tuple[str, ...]:
+    """Return the nodes that have not passed a real fencing with any configuration. Empty without a review."""
+    if state.review is None:
+        return ()
+    passed = [node for node, test in last_fencings(state).items() if test.has_ever_passed]
+    return tuple(node for node in state.node_names if node not in passed)
+
+
 def monitored_cib(state: WorkflowState) -> Cib | None:
     """Return Pacemaker's configuration as the monitoring has last read it, or None."""
     return None if state.ring is None else state.ring.cib

@@ -12,7 +12,7 @@ from corotui.stack.facts.model import IpAddress
 from corotui.stack.facts.subnets import subnets_of
 from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib
+from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, monitored_cib, never_fenced_nodes
 from corotui.workflow.state import AddressMove, WorkflowState
 
 _NEW = 3600.0  # seconds after its start for which the first address is offered a move
@@ -69,7 +69,7 @@ def _address_stage(state: WorkflowState, now: float) -> ServiceStage:
         return ServiceStage.CHECKING
     if not check.reach.is_reached:
         return ServiceStage.NOT_REACHED
-    if fencing_stage(state) is FencingStage.UNPROVEN:
+    if fence_devices(state) and never_fenced_nodes(state):
         return ServiceStage.FENCING_UNTESTED
     return ServiceStage.REACHED
 

@@ -73,12 +73,12 @@ def test_set_up_is_complete_only_after_another_node_has_reached_the_address(kind
 
 @pytest.mark.parametrize(
     ("status", "stage"),
-    [(TrialStatus.NEVER, ServiceStage.FENCING_UNTESTED), (TrialStatus.PASSED, ServiceStage.REACHED)],
+    [(TrialStatus.NEVER, ServiceStage.FENCING_UNTESTED), (TrialStatus.CHANGED, ServiceStage.REACHED)],
 )
 def test_set_up_is_not_complete_while_a_node_has_not_passed_a_fencing(status, stage):
     cib = replace(fencing_states.CIB, resources=WITH_ADDRESS.resources)
     fencing = fencing_states.checked(cib=cib, status=status)
-    state = replace(with_address(moved(), cib=cib), power=fencing.power, review=fencing.review)
+    state = replace(with_address(moved(), cib=cib), review=fencing.review)
     assert service_stage(checked(state, ReachKind.REACHED), NOW) is stage
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib, unproven_nodes
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib, never_fenced_nodes
 from corotui.workflow.first_service import ServiceStage, first_address, service_stage
 from corotui.workflow.state import WorkflowState
 
@@ -44,7 +44,7 @@ def _render_step(state: WorkflowState, context: RenderContext) -> list[Row]:
             return rows + context.text(f"{reach.advice} Then press Enter to check again.", first="  ")
         case ServiceStage.FENCING_UNTESTED if reach is not None:
             rows = context.text(reach.what, first=mark("done"))
-            nodes = format_list(unproven_nodes(state), most=MAX_NAMES)
+            nodes = format_list(never_fenced_nodes(state), most=MAX_NAMES)
             return rows + context.text(f"press 7 to test the fencing of {nodes}.", first=step)
         case ServiceStage.REACHED if reach is not None:
             rows = context.text(f"The set-up is complete: {reach.what}", first=mark("done"))

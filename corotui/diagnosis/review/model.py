@@ -152,6 +152,11 @@ class LastTest:
     def has_passed(self) -> bool:
         return self.status is TrialStatus.PASSED
 
+    @property
+    def has_ever_passed(self) -> bool:
+        """True if the test has passed, also with another configuration."""
+        return self.status not in (TrialStatus.NEVER, TrialStatus.FAILED)
+
 
 @dataclass(frozen=True, slots=True)
 class FailureOutcome:
