@@ -33,6 +33,7 @@ from corotui.errors import FileError, UntrustedFileError, UsageError, WorkError
 
 STATE_DIR = ".corotui"
 """The name of corotui's state directory inside a cluster directory."""
+_GITIGNORE = b"# Written by corotui. This directory has logs and can have secrets, so keep it out of git.\n*\n"
 
 
 def read_file(path: Path, *, hint: str = "", limit: int | None = None) -> bytes:
@@ -192,6 +193,21 @@ def make_folder(path: Path, *, mode: int = 0o755) -> None:
         check_folder(path)
     except OSError as error:
         raise write_error(path, error) from None
+    _keep_out_of_git(path)
+
+
+def _keep_out_of_git(written: Path) -> None:
+    """Give the state directory that contains a path a .gitignore, unless it has one.
+
+    Operators keep the cluster directory in git, but its state has logs, copied text and any inline key.
+    """
+    if STATE_DIR not in written.parts:
+        return
+    state_dir = next(folder for folder in (written, *written.parents) if folder.name == STATE_DIR)
+    ignore_file = state_dir / ".gitignore"
+    if not os.path.lexists(ignore_file):
+        with suppress(OSError):  # the write that follows reports why the directory cannot be written
+            _put_in_place(ignore_file, _GITIGNORE, 0o600, None, durable=False)
 
 
 def _chown_to_sudo_caller(created: Path) -> None:

@@ -410,3 +410,19 @@ def test_several_nodes_are_added_in_one_atomic_write(directory: Directory, monke
     with pytest.raises(UsageError):
         directory.add_node(Node("fine", "10.2.0.1"), Node("a", "10.2.0.2"))
     assert "fine" not in [node.name for node in directory.read_cluster().nodes]
+
+
+def test_state_directory_is_ignored_by_git(tmp_path: Path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    assert (directory.state_dir / ".gitignore").read_text().splitlines()[-1] == "*"
+
+
+def test_existing_state_directory_gets_gitignore_with_next_write_and_keeps_an_edited_one(tmp_path: Path) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    ignore_file = directory.state_dir / ".gitignore"
+    ignore_file.unlink()
+    with directory.lock():
+        assert ignore_file.exists()
+    ignore_file.write_text("*.db\n")
+    with directory.lock():
+        assert ignore_file.read_text() == "*.db\n"
