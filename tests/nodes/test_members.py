@@ -79,17 +79,16 @@ def remove_from_files(directory: Path, name: str) -> None:
 
 
 def assert_deactivated(practice: PracticeCluster, node: str) -> None:
-    """Assert that corosync is stopped and disabled on a node, and that its files have been renamed."""
+    """Assert that corosync is stopped and disabled on a node, its corosync.conf renamed, and its key deleted."""
     output = inside(
         practice,
         node,
         "systemctl is-active corosync || true; systemctl is-enabled corosync || true; pidof corosync || echo none;"
-        " cd /etc/corosync; ls; stat -c %a authkey.corotui-left-*",
+        " ls /etc/corosync",
     ).split()
     assert output[:3] == ["inactive", "disabled", "none"], output
-    assert output[-1] == "0", output
     assert "corosync.conf" not in output, output
-    assert "authkey" not in output, output
+    assert not any(word.startswith("authkey") for word in output), output
     assert any(word.startswith("corosync.conf.corotui-left-") for word in output), output
 
 

@@ -9,31 +9,28 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field
 from functools import partial
 
+from corotui.changes.config.node_secrets import DEVICE_DATABASE, NODE_SECRETS
 from corotui.classes import dataclass
 from corotui.cluster.text import lines_of
-from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORIES, SECRET_DIRECTORY
+from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORIES
 from corotui.errors import WorkError
 from corotui.patterns import regex
 from corotui.ssh import file_scripts
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_seen
 from corotui.ssh.shell import Shell
 
-PACEMAKER_KEY = "/etc/pacemaker/authkey"
-CIB_DIRECTORY = "/var/lib/pacemaker/cib"
 SBD_SETTINGS = ("/etc/sysconfig/sbd", "/etc/default/sbd")
 SBD_DROP_INS = "/etc/systemd/system/sbd.service.d"
 DLM_SETTINGS = "/etc/dlm/dlm.conf"
-DEVICE_DATABASE = "/etc/corosync/qdevice/net/nssdb"
-"""The quorum device's database of certificates and keys (corosync-qdevice-net-certutil(8), 3.0.3)."""
-PCS_HOSTS = "/var/lib/pcsd/known-hosts"
-PCS_TOKENS = "/var/lib/pcsd/tokens"
-"""The file in which pcs 0.9 keeps what later releases keep in PCS_HOSTS."""
-CSYNC2_KEY = "/etc/csync2/key_hagroup"
-"""The key with which crmsh synchronizes files between the nodes."""
 OTHER_UNITS = ("lvmlockd", "lvmlocks", "hawk")
 """Cluster services that corotui does not set up."""
 _UNITS = ("pacemaker", "sbd", "dlm", "corosync-qdevice", *OTHER_UNITS)
-_FILES = (PACEMAKER_KEY, *SBD_SETTINGS, DLM_SETTINGS, PCS_HOSTS, PCS_TOKENS, CSYNC2_KEY)
+_FILES = (
+    *SBD_SETTINGS,
+    f"{SBD_DROP_INS}/*.conf",
+    DLM_SETTINGS,
+    *(pattern for secret in NODE_SECRETS for pattern in secret.shared),
+)
 _DIRECTORIES = (
     "/etc/pacemaker",
     "/etc/dlm",
@@ -42,12 +39,6 @@ _DIRECTORIES = (
     "/etc/corosync/qdevice/net",
     DEVICE_DATABASE,
     *SECRET_DIRECTORIES,
-)
-_PATTERNS = (
-    f"{SBD_DROP_INS}/*.conf",
-    f"{DEVICE_DATABASE}/*.db",
-    f"{DEVICE_DATABASE}/*.txt",
-    f"{SECRET_DIRECTORY}/*.sh",
 )
 
 _INVENTORY = FramedScript(
@@ -65,7 +56,7 @@ programs() {{
   done
 }}
 files() {{
-  for path in {" ".join((*_FILES, *_PATTERNS))}; do
+  for path in {" ".join(_FILES)}; do
     [ ! -f "$path" ] || {{ stat -L -c 'file %n %a %U %G' "$path" && print_sums "$path"; }}
   done
 }}

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from corotui.changes.config.execute.device_vote import VOTE_LIMIT, missing_votes
-from corotui.changes.config.inventory import DEVICE_DATABASE
+from corotui.changes.config.node_secrets import DEVICE_DATABASE
 from corotui.changes.quorum_device.plan import (
     CERTIFICATES,
     DEVICE_PACKAGE,

@@ -356,10 +356,8 @@ async def test_removed_node_is_stopped_before_others_reload(formed: Machines) ->
     assert order.index("commit") < order.index("leave") < order.index("start")
     assert not gone.running
     assert not (gone.root / "enabled").exists()
-    names = {path.name: path.stat().st_mode & 0o7777 for path in gone.etc.iterdir()}
-    assert sorted(name.partition(".corotui-left-")[0] for name in names) == ["authkey", "corosync.conf"]
-    assert all(".corotui-left-" in name for name in names)
-    assert next(mode for name, mode in names.items() if name.startswith("authkey")) == 0
+    (kept,) = gone.etc.iterdir()
+    assert kept.name.startswith("corosync.conf.corotui-left-")
 
 
 async def test_removal_is_rolled_back_if_node_cannot_be_disabled(formed: Machines) -> None:

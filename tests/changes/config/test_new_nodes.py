@@ -10,8 +10,14 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.changes.config.execute.new_nodes import with_sbd_node_name
-from corotui.changes.config.inventory import CIB_DIRECTORY, DEVICE_DATABASE, PACEMAKER_KEY, PCS_HOSTS
 from corotui.changes.config.model import Plan
+from corotui.changes.config.node_secrets import (
+    CIB_DIRECTORY,
+    CIBSECRET_DIRECTORY,
+    DEVICE_DATABASE,
+    PACEMAKER_KEY,
+    PCS_HOSTS,
+)
 from corotui.changes.config.plan.planner import plan_rollout
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.cluster.model import Cluster, Node
@@ -125,6 +131,14 @@ async def test_new_node_gets_pacemaker_and_its_key(cluster: Growing, directory: 
     assert backup.read_text() == "the configuration of another cluster"
     assert not any(KEY.encode() in path.read_bytes() for path in directory.path.rglob("*") if path.is_file())
     assert (await cluster.plan()).additions == NO_ADDITIONS
+
+
+async def test_new_node_gets_the_values_of_cibsecret(cluster: Growing) -> None:
+    """A removal deletes them, and Pacemaker does not send them to a node that joins."""
+    path = f"{CIBSECRET_DIRECTORY}/db/password"
+    cluster.on_peers(path, "a password", 0o600)
+    await cluster.machines.apply(await cluster.plan())
+    assert (cluster.new.path(path).read_text(), cluster.new.path(path).stat().st_mode & 0o777) == ("a password", 0o600)
 
 
 @pytest.mark.parametrize(("tools", "installs"), [((), ["pacemaker"]), (("crm_mon",), [])])

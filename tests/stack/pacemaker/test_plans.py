@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from corotui.changes.config.execute import maintenance
-from corotui.changes.config.inventory import CIB_DIRECTORY
 from corotui.changes.config.members import MemberRecord, MemberRequest, MemberState
 from corotui.changes.config.model import Plan
+from corotui.changes.config.node_secrets import CIB_DIRECTORY
 from corotui.changes.config.plan.planner import plan_rollout
 from corotui.changes.config.plan.services import plan_service_change
 from corotui.cluster.model import Cluster, Node

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from corotui.changes.config.execute.daemons import nodes_to_restore
 from corotui.changes.config.execute.phases import ask_to_stop, possibly_running_pacemaker
 from corotui.changes.config.execute.run import RolloutRun
-from corotui.changes.config.inventory import CIB_DIRECTORY, SBD_SETTINGS
+from corotui.changes.config.inventory import SBD_SETTINGS
+from corotui.changes.config.node_secrets import CIB_DIRECTORY
 from corotui.cluster.commands import command
 from corotui.cluster.events import ProgressState, Purpose
 from corotui.engine.nodes import service

@@ -12,6 +12,7 @@ from corotui.changes.config.execute.daemons import (
 from corotui.changes.config.execute.link_detour import run_detour
 from corotui.changes.config.execute.maintenance import set_maintenance
 from corotui.changes.config.execute.moves import with_links_out, with_nodes_out
+from corotui.changes.config.execute.removed_secrets import with_secrets_deleted
 from corotui.changes.config.execute.rollback import roll_back, roll_back_staging, rollback_advice
 from corotui.changes.config.execute.run import (
     NO_CALLBACKS,
@@ -264,7 +265,7 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
     state = journal.run_state(record.id)
     if state is RunState.UNDONE:
         MemberRegistry(site.directory).cancel_pending_changes(record.id)
-    outcome = with_member_changes(outcome, run.plan)
+    outcome = await with_secrets_deleted(run, with_member_changes(outcome, run.plan))
     if run.plan.nodes_out and run.generations.has_nodes_out:
         outcome = with_nodes_out(outcome, run.plan.nodes_out)
     links_out = record.plan.get(_LINKS_OUT.get(state, ""))

@@ -47,6 +47,7 @@ from corotui.changes.config.execute.new_nodes import (
     set_up_new_nodes,
 )
 from corotui.changes.config.execute.phases import halt_unless
+from corotui.changes.config.execute.removed_secrets import with_secrets_deleted
 from corotui.changes.config.execute.resources import announce_addresses, remove_from_pacemaker
 from corotui.changes.config.execute.rollback import (
     describe_rollback,
@@ -424,6 +425,7 @@ async def apply(
         if current is not None and sha256_of(current) not in generations.digests():
             generations.add(current, GenerationNote.AS_FOUND)
         registry = MemberRegistry(directory)
+        runs: list[RolloutRun] = []
 
         async def roll_out(part: Plan, part_title: str) -> Outcome:
             """Run one rollout. Most plans consist of one rollout, but a change of link settings needs two."""
@@ -458,6 +460,7 @@ async def apply(
             )
             await change.begin(part_title, run.to_json())
             run.run_id = change.run_id
+            runs.append(run)
             registry.add_pending_changes(part.members.absent, run.run_id, number)
             try:
                 return await with_proxmox(run, run_supervised(run, partial(run_transaction, run)))
@@ -471,7 +474,10 @@ async def apply(
             outcome = await move_nodes(plan, plan.link_move, roll_out, generations)
         else:
             outcome = await move_links(plan, plan.link_move, roll_out, generations, journal, registry)
-        return Ending(_with_revert(with_member_changes(outcome, plan), plan))
+        outcome = with_member_changes(outcome, plan)
+        for run in runs:
+            outcome = await with_secrets_deleted(run, outcome)
+        return Ending(_with_revert(outcome, plan))
 
     site = Site(directory, shells, report, stop)
     nodes = () if plan.changes_nothing else None

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from corotui.changes.config.inventory import CSYNC2_KEY, OTHER_UNITS, PCS_HOSTS, PCS_TOKENS
+from corotui.changes.config.inventory import OTHER_UNITS
+from corotui.changes.config.node_secrets import CSYNC2_KEY, PCS_HOSTS, PCS_TOKENS
 from corotui.changes.config.plan.device import device_host
 from corotui.changes.config.plan.newcomer import Newcomer
 from corotui.cluster.commands import command

@@ -17,6 +17,7 @@ from corotui.changes.config.members import (
     PendingChange,
 )
 from corotui.changes.config.model import Plan, PlanStep
+from corotui.changes.config.node_secrets import deletion_sentence
 from corotui.changes.config.plan.forecast import plan_context
 from corotui.changes.config.plan.refusals import belongs_to_cluster
 from corotui.changes.config.plan.report import quorum_risk, step_sentences
@@ -392,7 +393,7 @@ def leaving_sentences(
     for node in leaving:
         yield (
             f"First stop corosync on {node.name} and disable it at boot. Rename its corosync.conf and authkey with the "
-            f"suffix {REMOVED_SUFFIX}-…, and make the authkey unreadable."
+            f"suffix {REMOVED_SUFFIX}-…. {deletion_sentence(node.name)}"
         )
     if not leaving or now is None or remaining is None:
         return

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import groupby
 
-from corotui.changes.config.inventory import CIB_DIRECTORY
 from corotui.changes.config.model import Plan, PlanStep
+from corotui.changes.config.node_secrets import CIB_DIRECTORY
 
 _NO_RISK = "none"
 _TITLES = {"pacemaker": "Pacemaker", "sbd": "SBD", "dlm": "DLM"}

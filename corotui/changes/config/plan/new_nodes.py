@@ -7,13 +7,20 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from corotui.changes.config.inventory import (
-    DEVICE_DATABASE,
     DLM_SETTINGS,
-    PACEMAKER_KEY,
     SBD_DROP_INS,
     SBD_SETTINGS,
     query_equipment,
     query_inventory,
+)
+from corotui.changes.config.node_secrets import (
+    CIBSECRET_DIRECTORY,
+    CIBSECRET_VALUES,
+    DEVICE_CERTIFICATES,
+    DEVICE_DATABASE,
+    FENCE_PASSWORDS,
+    PACEMAKER_KEY,
+    REMOTE_KEY,
 )
 from corotui.changes.config.plan.manual_steps import find_manual_steps
 from corotui.changes.config.plan.newcomer import DEVICE_UNIT, Newcomer, Peers, find_new_nodes, find_peers
@@ -62,6 +69,9 @@ def _plan_setup(node: Newcomer) -> NodeSetup:
     needed = [
         path for path in node.inventory.missing_directories if any(file.path.startswith(f"{path}/") for file in files)
     ]
+    if values := CIBSECRET_VALUES.select(file.path for file in files):  # each resource has a directory
+        needed += [posixpath.dirname(CIBSECRET_DIRECTORY), CIBSECRET_DIRECTORY]
+        needed += dict.fromkeys(map(posixpath.dirname, values))
     return NodeSetup(
         node.name,
         installations=tuple(_installations(node)),
@@ -89,9 +99,12 @@ def _installations(node: Newcomer) -> Iterator[Installation]:
 def _files(node: Newcomer) -> Iterator[CopiedFile]:
     peers = node.peers
     if node.gets_pacemaker and (source := node.source_of(PACEMAKER_KEY)):
-        yield _copy(node, "Pacemaker's authkey", source, PACEMAKER_KEY)
+        yield _copy(node, REMOTE_KEY.what, source, PACEMAKER_KEY)
     for path in node.password_scripts if node.gets_pacemaker else ():
-        yield _copy(node, "the passwords of the fence devices", node.source_of(path), path)
+        yield _copy(node, FENCE_PASSWORDS.what, node.source_of(path), path)
+    if node.gets_pacemaker:
+        for path in CIBSECRET_VALUES.select(path for name in peers.names for path in node.inventories[name].files):
+            yield _copy(node, CIBSECRET_VALUES.what, node.source_of(path), path)
     if peers.sbd is not None:
         source = peers.sbd_source
         if peers.sbd.path in node.inventories[source].files:
@@ -103,7 +116,7 @@ def _files(node: Newcomer) -> Iterator[CopiedFile]:
     if node.gets_device:
         # All nodes share one certificate, so a copy of the database is enough and the qnetd host is not needed.
         source = next(name for name in peers.names if node.inventories[name].uses(DEVICE_UNIT))
-        yield from _copy_directory(node, "the quorum device's certificates", source, DEVICE_DATABASE)
+        yield from _copy_directory(node, DEVICE_CERTIFICATES.what, source, DEVICE_DATABASE)
 
 
 def _copy(node: Newcomer, what: str, source: str, source_path: str, path: str = "") -> CopiedFile:
