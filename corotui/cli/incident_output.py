@@ -15,7 +15,7 @@ from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.diagnosis.incidents.coverage_text import has_unread_lines
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport
 from corotui.diagnosis.incidents.present import Present
-from corotui.diagnosis.incidents.report_file import write_report
+from corotui.diagnosis.incidents.report_file import CONTENTS, write_report
 from corotui.diagnosis.incidents.selection import NEAR, Question, Selection, select, with_recent
 from corotui.diagnosis.incidents.selection_json import selection_document
 from corotui.diagnosis.incidents.selection_text import saved_lead_text
@@ -72,9 +72,7 @@ def print_incidents(
     if args.output is not None:
         lead = saved_lead_text(selection)
         write_report(Path(args.output), report, [selected] if selected else [], lead, reported_lines(new_lines))
-        out.info(f"Wrote {args.output}.")
-        if args.files:
-            out.info("Read it before you share it: with --from, only passwords that are marked as such are removed.")
+        out.info(f"Wrote {args.output}. {CONTENTS}")
     if out.json:
         out.document({**selection_document(selection), **new_lines_json(new_lines)})
         return exit_codes.DONE

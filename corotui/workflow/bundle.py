@@ -11,6 +11,7 @@ from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.directory.directory import Directory
 from corotui.engine.record.generations import GenerationStore, describe_changes
 from corotui.engine.record.journal import Journal
+from corotui.monitor.events.masking import masked_events
 from corotui.monitor.history.store import latest_events
 from corotui.workflow.state import WorkflowState
 
@@ -38,16 +39,17 @@ def make_bundle(
         conf=state.conf,
         made_at=now,
         made_by=__version__,
-        history=tuple(sorted(_past_changes(directory, now), key=lambda change: -change.at)),
+        history=tuple(sorted(_past_changes(state, directory, now), key=lambda change: -change.at)),
         incidents=tuple(incidents[-_MAX_INCIDENTS:]),
         changes=tuple(changes[-_MAX_EVENTS:]),
         review=state.review,
     )
 
 
-def _past_changes(directory: Directory, now: float) -> Iterator[PastChange]:
+def _past_changes(state: WorkflowState, directory: Directory, now: float) -> Iterator[PastChange]:
     """Yield recent cluster events, rollouts with their failed steps, and the changes in each corosync.conf."""
-    for event in latest_events(directory, now - _EVENT_PERIOD)[-_MAX_EVENTS:]:
+    events = latest_events(directory, now - _EVENT_PERIOD)[-_MAX_EVENTS:]
+    for event in masked_events(events, state.evidence):  # earlier releases have stored them with their values
         yield PastChange(event.at, event.text, (event.detail,) if event.detail else ())
     with Journal(directory) as journal:
         for run in journal.runs(_MAX_CHANGES):

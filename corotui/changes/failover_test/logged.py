@@ -16,6 +16,7 @@ from corotui.diagnosis.incidents.presentation import quoted_lines
 from corotui.diagnosis.incidents.text import cause_text
 from corotui.errors import CorotuiError, is_known_error
 from corotui.stack.logs.kinds import LogKind
+from corotui.stack.logs.masking import LogMask
 from corotui.stack.logs.model import LogEvent, LogSet
 
 _MAX_LINES = 16
@@ -50,6 +51,7 @@ def find_log_evidence(logs: LogSet, result: CaseResult, ahead: float = 0.0) -> L
     """Return what the logs show about a case. The nodes' clocks are `ahead` seconds ahead of this machine's. Pure."""
     plan = result.plan
     index = EventIndex(logs)
+    mask = LogMask(logs)  # the evidence is stored, and goes into the report
     fault = result.began + ahead
     lines = index.find((LogKind.FAILOVER_TEST,), fault - _TOLERANCE, fault + _TOLERANCE)
     lines = [line for line in lines if line.action == plan.case]
@@ -62,7 +64,8 @@ def find_log_evidence(logs: LogSet, result: CaseResult, ahead: float = 0.0) -> L
         first: dict[object, LogEvent] = {}
         for event in events if plan.case.is_harmless else ():
             first.setdefault((event.kind, event.node), event)
-        return LoggedEvidence(lines=_quote([*nearest, *first.values()]))
+        return LoggedEvidence(lines=_quote(mask.apply([*nearest, *first.values()])))
+    incidents = mask.apply(incidents)
     fencings = [fencing for incident in incidents for fencing in incident.fencings if fencing.target == plan.target]
     fencing = next((item for item in fencings if item.outcome is FenceOutcome.SUCCEEDED), None)
     return LoggedEvidence(

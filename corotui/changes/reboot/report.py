@@ -9,6 +9,7 @@ from corotui.changes.reboot.job import log_path
 from corotui.changes.reboot.model import RebootStep
 from corotui.changes.reboot.record import NodeProgress, RebootRecord
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.masked_values import ValueMask
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.cluster.redaction import redact
 from corotui.engine.observe.probe import ProbeResult, with_probe_result
@@ -29,6 +30,7 @@ from corotui.engine.record.report import (
 
 def reboot_report(record: RebootRecord, outcome: Outcome, now: float) -> ChangeReport:
     request = record.request
+    record = replace(record, nodes=ValueMask(record).apply(record.nodes))  # they have the output of the command
     outcome = replace(outcome, what=" ".join((outcome.what, *_describe_repeats(record))))
     return ChangeReport(
         kind="Reboot",

@@ -19,6 +19,11 @@ from corotui.errors import CorotuiError, is_known_error, known_errors
 from corotui.workflow.bundle import make_bundle
 from corotui.workflow.workflow import Workflow
 
+_CONTENTS = (
+    "It contains the names of nodes, resources and administrators, addresses, the configuration, firewall rules, "
+    "and log lines without their values."
+)
+
 
 async def report(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes and write a report file."""
@@ -40,7 +45,8 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     missing = [node.name for node in state.evidence if not node.reachable]
     out.document({"file": str(path), "bytes": len(data), "findings": len(findings), "missing": missing})
     included = format_count(len(state.evidence) - len(missing), "node")
-    out.info(f"Wrote {path} ({included}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB).")
+    size = f"{len(data) / 1024:,.0f} KiB"
+    out.info(f"Wrote {path} ({included}, {format_count(len(findings), 'finding')}, {size}). {_CONTENTS}")
     if missing:
         out.info(f"The report omits these unreachable nodes: {', '.join(missing)}.")
     return exit_codes.UNREACHABLE if missing else exit_codes.DONE

@@ -142,8 +142,7 @@ async def watched_ring(
         aclosing(workflow.ring.changes(args.interval, record=args.record)) as changes,
     ):
         async for change in changes:
-            if isinstance(change, RingEvent):
-                call_hooks(change)
+            call_hooks(change)
             yield change
 
 

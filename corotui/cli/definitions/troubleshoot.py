@@ -170,8 +170,8 @@ def review(parser: Parser) -> None:
 and findings. Unreachable nodes are skipped. If FILE ends in .json, the report is JSON. Otherwise it is a self-contained
 HTML page. `corotui doctor --from FILE` reads both formats without access to the nodes.
 
-Keys, tokens and passwords are removed. The report contains host names, addresses and logs, so review it before you
-share it.""",
+Keys, tokens and passwords are removed, and so are the values in other programs' log lines and errors. The report
+contains the names of nodes, resources and administrators, addresses, the configuration and firewall rules.""",
     examples={"corotui report db -o report.html": "Write an HTML report"},
 )
 def report(parser: Parser) -> None:

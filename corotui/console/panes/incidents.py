@@ -30,7 +30,7 @@ from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.present_state import present_of
 from corotui.diagnosis.incidents.presentation import silence_notes
-from corotui.diagnosis.incidents.report_file import write_report
+from corotui.diagnosis.incidents.report_file import CONTENTS, write_report
 from corotui.diagnosis.incidents.selection import Selection, nearest, select, with_recent
 from corotui.diagnosis.incidents.selection_text import console_lead_text
 from corotui.diagnosis.log_context.focus import LogFocus
@@ -242,7 +242,7 @@ class IncidentsPane(QueryPane):
             if path.exists() and path.name != name:
                 raise UsageError(f"{path} already exists.", changed="", next_step="Choose another name.")
             write_report(path, report, [incident])
-            self.console.show_message(f"Wrote {path}.")
+            self.console.show_message(f"Wrote {path}. {CONTENTS}")
 
         name = time.strftime("incident-%Y%m%d-%H%M%S.html", time.localtime(incident.start))
         note = "A name that ends in .html gives a page with a drawn timeline, and .md gives Markdown for a ticket."

@@ -17,6 +17,7 @@ from typing import Any
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, with_effects_folded
+from corotui.cluster.masking import MASK_NOTE
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
@@ -38,6 +39,7 @@ from corotui.monitor.services.coverage import describe_coverage
 from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import PortUse
+from corotui.stack.logs.masking import LogMask
 from corotui.stack.logs.summary import summarize_log
 
 
@@ -95,8 +97,21 @@ _LEGACY_LOOKALIKE = regex(r"process ([0-9]{1,10}) \(named corosync, not its daem
 _DATA = regex(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
-def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:
-    """Return the report as one line of JSON, with secrets redacted. `findings` is the diagnosis of the bundle."""
+def write_document(bundle: Bundle, findings: Sequence[Finding]) -> str:
+    """Return the report as one line of JSON, without secrets and values. `findings` is the diagnosis of the bundle."""
+    return _document(*_without_values(bundle, findings))
+
+
+def _without_values(bundle: Bundle, findings: Sequence[Finding]) -> tuple[Bundle, Sequence[Finding]]:
+    """Return the contents of a report without the values in other programs' text."""
+    mask = LogMask(bundle)
+    masked = mask.apply(bundle)
+    # A finding mixes corotui's words with quotes. A sentence that also follows from the masked evidence has no value.
+    mask.trust(masked.diagnose().findings)
+    return masked, mask.apply(findings)
+
+
+def _document(bundle: Bundle, findings: Sequence[Finding]) -> str:
     cluster = bundle.cluster
     return outgoing_json(
         {
@@ -246,11 +261,13 @@ def _new_lines(excerpt: LogExcerpt | None) -> list[str]:
 
 def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
     """Return the report as an HTML page. `findings` is the diagnosis of the bundle."""
+    bundle, findings = _without_values(bundle, findings)
     name = bundle.cluster.name
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(bundle.made_at))
     body = [
         _element("h1", f"Cluster {name}"),
         _element("p", f"{format_count(len(bundle.nodes), 'node')}, {made}, corotui {bundle.made_by}", "context"),
+        _element("p", MASK_NOTE, "context"),
         _element("h2", "Findings"),
         *map(_finding, with_effects_folded(findings, None)),
         *([] if findings else [_element("p", "No problems found.")]),
@@ -266,7 +283,7 @@ def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
         _directory_conf(bundle),
         *_history(bundle),
     ]
-    data = write_document(bundle, tuple(findings)).replace("<", "\\u003c")
+    data = _document(bundle, findings).replace("<", "\\u003c")
     return "\n".join(
         [
             "<!DOCTYPE html>",

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Final
 
 from corotui.diagnosis.incidents.html import render_html
 from corotui.diagnosis.incidents.markdown import render_markdown
 from corotui.diagnosis.incidents.model import Incident, IncidentReport
 from corotui.directory.files import write_private
 from corotui.errors import UsageError
+from corotui.stack.logs.masking import LogMask
 
+CONTENTS: Final = (
+    "It contains the names of nodes, resources and administrators, addresses, and log lines without their values."
+)
 _RENDERERS = {".md": render_markdown, ".markdown": render_markdown, ".html": render_html, ".htm": render_html}
 
 
@@ -25,5 +30,7 @@ def write_report(
 ) -> None:
     """Write a file that explains `incidents`. Only its owner can read it. Raises UsageError or WorkError."""
     check_report_path(path)
-    text = _RENDERERS[path.suffix.lower()](report, incidents, lead, new_lines)
+    mask = LogMask(report, incidents)
+    render = _RENDERERS[path.suffix.lower()]
+    text = render(mask.apply(report), mask.apply(incidents), mask.apply(lead), mask.apply(new_lines))
     write_private(path, text.encode("utf-8", "replace"))

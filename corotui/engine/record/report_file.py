@@ -10,6 +10,7 @@ from pathlib import Path
 from corotui.cluster import markdown
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.html_page import html_element, page_start
+from corotui.cluster.masked_values import ValueMask
 from corotui.cluster.text import outgoing_json
 from corotui.directory.files import check_writable, write_private
 from corotui.engine.outcome import Outcome
@@ -59,6 +60,8 @@ def deliver_report(report: ChangeReport, path: str, sink: EventSink) -> Outcome:
 
 
 def _render(report: ChangeReport, suffix: str) -> str:
+    what = ValueMask(report).apply(report.outcome.what)  # a failure can quote an agent or a check
+    report = replace(report, outcome=replace(report.outcome, what=what))
     if suffix == ".json":
         return f"{outgoing_json(report.to_json())}\n"
     render = _html if suffix in (".html", ".htm") else _markdown

@@ -28,7 +28,8 @@ from corotui.directory.files import read_toml
 from corotui.errors import FileError, WorkError
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events.kinds import HISTORY_ONLY, EventKind
-from corotui.monitor.model import RingEvent
+from corotui.monitor.events.masking import masked_events
+from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
 
 _ON_REQUEST: Final = {
@@ -163,9 +164,12 @@ MAX_SECONDS: Final = 30
 """The timeout of a hook call, in seconds."""
 
 
-def message(cluster: str, changes: Sequence[RingEvent]) -> bytes:
-    """Return the JSON payload for a hook. Secrets and control characters are removed, as some text comes from nodes."""
-    events = changes[-MAX_EVENTS:]
+def message(cluster: str, changes: Sequence[RingEvent], ring: Ring | None = None) -> bytes:
+    """Return the JSON payload for a hook. Some text comes from nodes, so values and control characters are removed.
+
+    The names and addresses of `ring` are kept.
+    """
+    events = masked_events(changes[-MAX_EVENTS:], ring)
     left_out = len(changes) - len(events)
     lines = [f"Earlier events omitted: {left_out}."] if left_out else []
     lines += [_line(event) for event in events]
@@ -245,20 +249,25 @@ _SHUTDOWN_TIMEOUT: Final = 10.0
 
 
 @asynccontextmanager
-async def hooked(hooks: Sequence[Hook], cluster: str, report: EventSink) -> AsyncIterator[Callable[[RingEvent], None]]:
-    """Yield a function that queues an event for the hooks. Pending events are delivered on exit.
+async def hooked(
+    hooks: Sequence[Hook], cluster: str, report: EventSink
+) -> AsyncIterator[Callable[[Ring | RingEvent], None]]:
+    """Yield a function that takes the cluster's states and events. Pending events are delivered on exit.
 
     A failed call is reported as a Note, and its events are included in the next call.
     """
     callers = [_Caller(hook, cluster, report) for hook in hooks]
     tasks = [asyncio.create_task(caller.run()) for caller in callers]
 
-    def add_event(event: RingEvent) -> None:
+    def add_change(change: Ring | RingEvent) -> None:
         for caller in callers:
-            caller.add(event)
+            if isinstance(change, Ring):
+                caller.ring = change
+            else:
+                caller.add(change)
 
     try:
-        yield add_event
+        yield add_change
     finally:
         for caller in callers:
             caller.close()
@@ -273,6 +282,7 @@ class _Caller:
     """Calls one hook, one call at a time. The events of a failed call are included in the next call."""
 
     def __init__(self, hook: Hook, cluster: str, report: EventSink) -> None:
+        self.ring: Ring | None = None
         self._hook = hook
         self._cluster = cluster
         self._report = report
@@ -310,7 +320,7 @@ class _Caller:
         changes = self._pending
         self._pending = []
         try:
-            await call(self._hook, message(self._cluster, changes))
+            await call(self._hook, message(self._cluster, changes, self.ring))
         except WorkError as error:
             self._pending = [*changes, *self._pending][-_MAX_PENDING:]
             if not self._failed:

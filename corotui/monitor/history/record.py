@@ -168,7 +168,7 @@ class _Recorder:
             events = [*self._changes_before(samples[0], watched.began), *events]
         stability = self._ring.stability if self._ring is not None else None
         past = stability.past if stability is not None and stability.past is not self._past else None
-        self._history.write(HistoryEntry(watched, tuple(samples), tuple(events), past))
+        self._history.write(HistoryEntry(watched, tuple(samples), tuple(events), past, self._ring))
         self._past = past or self._past
         self._is_compared = self._is_compared or bool(samples)  # set after the write, because a failed write is retried
         self._history.prune(watched.ended)

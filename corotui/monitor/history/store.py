@@ -23,10 +23,12 @@ from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
+from corotui.cluster.masked_values import ValueMask
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.monitor.events.kinds import DEPARTURES, FROM_LOGS, RECOVERIES, RETURNS, EventFields, EventKind, EventSource
+from corotui.monitor.events.masking import masked_events
 from corotui.monitor.events.resources import outages_in
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
@@ -71,7 +73,7 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
     """Return the sample to store for a cluster state that was observed at `at`."""
     views: list[dict[str, Any]] = []
     figures: list[Any] = []
-    for node in ring.nodes:
+    for node in _without_values(ring.nodes):
         view: dict[str, Any] = node.to_json()
         taken_at = view.pop("taken_at")
         age = round(at - taken_at, 1) if taken_at else None
@@ -90,6 +92,13 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
         state["unread"] = unread
     digest = hashlib.sha256(json.dumps(state).encode()).digest()
     return RingSample(at, state, int.from_bytes(digest[:8], "big") >> 1, figures)
+
+
+def _without_values(views: Sequence[NodeView]) -> Sequence[NodeView]:
+    """Only a view with an error quotes another program."""
+    if any(view.error or (view.pmxcfs is not None and view.pmxcfs.error) for view in views):
+        return ValueMask(views).apply(views)
+    return views
 
 
 def ring_of(sample: RingSample) -> Ring:
@@ -290,6 +299,8 @@ class HistoryEntry:
     events: tuple[RingEvent, ...] = ()
     """The events, oldest first."""
     past: RingPast | None = None
+    ring: Ring | None = None
+    """The last state. Its names and addresses are kept in the texts of the events."""
 
 
 class HistoryReader:
@@ -422,7 +433,7 @@ class RingHistory(HistoryReader):
             else:
                 spans = (period.began, period.ended, period.until)
                 database.execute("INSERT INTO watched (began, ended, until) VALUES (?, ?, ?)", spans)
-            self._insert_events(entry.events)
+            self._insert_events(entry.events, entry.ring)
             for sample in entry.samples:
                 if not database.execute("SELECT 1 FROM state WHERE id = ?", (sample.state_id,)).fetchone():
                     database.execute("INSERT INTO state VALUES (?, ?)", (sample.state_id, Packed(sample.state)))
@@ -468,11 +479,11 @@ class RingHistory(HistoryReader):
                     database.execute("DELETE FROM event WHERE id = ?", (number,))
             self._insert_events(wanted.elements())
 
-    def _insert_events(self, events: Iterable[RingEvent]) -> None:
+    def _insert_events(self, events: Iterable[RingEvent], ring: Ring | None = None) -> None:
         self._database.executemany(
             "INSERT INTO event (at, severity, node, text, detail, kind, fields, source)"
             " VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-            [_row(event) for event in events],
+            [_row(event) for event in masked_events(events, ring)],
         )
 
     def prune(self, now: float) -> None:

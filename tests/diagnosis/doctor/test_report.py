@@ -15,7 +15,8 @@ from time import time
 
 import pytest
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import REDACTED
 from corotui.diagnosis.doctor.examine import examine
@@ -416,3 +417,17 @@ def test_cluster_split_logged_by_all_nodes_is_reported_as_one_event() -> None:
     }
     first = diagnose_past(AT, (), logs, NAMES)[0]
     assert in_order(first.what, event_text(logs, EventKind.CLUSTER_SPLIT), format_clock(AT + 2))
+
+
+@pytest.mark.parametrize("render", [write_document, render_page])
+async def test_report_has_no_values_of_other_programs_but_their_errors(render, nodes: Nodes) -> None:
+    bundle, _ = await bundle_of(nodes)
+    error = "duplicate key value: vogelsang with 4111111111111111"
+    line = f"2027-01-08T20:40:26+00:00 node1 orders[77]: {error}"
+    node = replace(bundle.nodes[0], stack_log=(line,), daemon_logs={"pacemaker.service": (line,)})
+    bundle = replace(bundle, nodes=(node, *bundle.nodes[1:]), history=(PastChange(1.0, "Restart: failed", (error,)),))
+    finding = Finding(Severity.ERROR, "unknown", f'It failed ("{error}").', evidence=(Evidence(line),), basis=SEEN)
+    text = render(bundle, (finding,))
+    assert "vogelsang" not in text
+    assert "4111111111111111" not in text
+    assert read_document(text.encode(), "r").nodes[0].stack_log == (line.split("vogelsang")[0] + "… with …",)
