@@ -37,7 +37,7 @@ _SETTINGS = frozenset(
         *("OutputSection.text", "cmap", "stats", "ConfTest.text"),
         # corotui's own commands and records
         *("commands", "manual_commands", "verify", "undo", "operator", "refused_logs", "UnfinishedChange.title"),
-        *("NodeCommand.log", "PastChange.what"),
+        *("NodeCommand.log", "PastChange.what", "Omission.detail"),
     }
 )
 """The fields, as NAME or TYPE.NAME, that hold no text of another program."""

@@ -64,4 +64,4 @@ def test_healthy_doctor_and_its_report_have_the_new_lines_of_the_services_only(p
     assert "hello" not in texts
     assert corotui("report", practice.directory, "--output", tmp_path / "report.json").returncode == 0
     saved = json.loads(corotui("doctor", "--from", tmp_path / "report.json", "--json").stdout)
-    assert "out of paper" in [line["text"] for line in saved["new_lines"]["lines"]]
+    assert "out of …" in [line["text"] for line in saved["new_lines"]["lines"]]

@@ -105,6 +105,7 @@ def write_document(bundle: Bundle, findings: Sequence[Finding]) -> str:
 def _without_values(bundle: Bundle, findings: Sequence[Finding]) -> tuple[Bundle, Sequence[Finding]]:
     """Return the contents of a report without the values in other programs' text."""
     mask = LogMask(bundle)
+    mask.trust(bundle.review)  # it follows from the configuration, and quotes no program
     masked = mask.apply(bundle)
     # A finding mixes corotui's words with quotes. A sentence that also follows from the masked evidence has no value.
     mask.trust(masked.diagnose().findings)

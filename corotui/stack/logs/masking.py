@@ -26,6 +26,12 @@ _BEFORE_RELAYED = regex(
 _UNIT = regex(r"(?<![\w@.-])[\w.-]+(?:@[\w.-]+)?\.(?:service|mount|socket|timer|target)\b")
 _LOGGED_COMMAND = regex(r"(?<=\bCOMMAND=).*")
 _REST_OF_COMMAND = regex(r"(?<=\(command continued\) ).*")  # sudo splits a long command
+_RECORDS = (LogKind.PACKAGE_CHANGED, LogKind.FILE_CHANGED, LogKind.CIB_CHANGED, LogKind.NODE_ATTRIBUTE)
+
+
+def _is_record(value: object) -> bool:
+    """True for an event whose text corotui has written, from names, versions and the settings that may be shown."""
+    return isinstance(value, LogEvent) and value.kind in _RECORDS
 
 
 class LogMask(ValueMask):
@@ -34,6 +40,11 @@ class LogMask(ValueMask):
     def _masked_object(self, value: Any) -> Any:  # Any: a dataclass
         if isinstance(value, LogLine):
             return replace(value, text=self._masked_message(value.program, value.text))
+        if _is_record(value):
+            return value
+        evidence = getattr(value, "evidence", ())
+        if evidence and all(map(_is_record, evidence)):
+            self.trust(getattr(value, "detail", ""))  # the statement only repeats them
         if isinstance(value, LogEvent) and value.detail and value.detail in self.apply(value.line).text:
             self.trust(value.detail)  # it is a part of a known message
         return super()._masked_object(value)

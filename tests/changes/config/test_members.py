@@ -20,7 +20,7 @@ from corotui.changes.config.members import (
 )
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.members import MemberPlanner
-from corotui.changes.config.plan.planner import make_plan, plan_rollout
+from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
@@ -35,14 +35,13 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.monitor.model import Ring
-from corotui.ssh.fanout import NodeResults, Shells
+from corotui.ssh.fanout import NodeResults
 from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.gather import PROXMOX
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import (
-    CLUSTER,
     CONF,
     NAMES,
     RELOADED,
@@ -57,6 +56,7 @@ from tests.support.rollout.plan_builder import (
     ring_conf,
     with_device,
 )
+from tests.support.rollout.removal import leaving_plan
 from tests.support.rollout.voting_ring import kill
 
 pytestmark = pytest.mark.slow
@@ -306,12 +306,6 @@ def test_partitioned_node_is_restarted_instead_of_reloaded() -> None:
     plan = planned(ring_conf(version=5), snapshots)
     assert actions(plan) == ["reload", "reload", "restart"]
     assert not plan.node("node3").was_in_ring
-
-
-async def leaving_plan(machines: Machines, target: bytes = ring_conf(2)) -> Plan:
-    """Return the plan that removes node3 from the running cluster."""
-    known = {name: facts(name) for name in NAMES[:2]}
-    return await plan_rollout(Shells(machines), CLUSTER.with_replaced("node3"), target, known, members=THIRD_LEAVES)
 
 
 async def test_removal_with_restart_does_not_use_maintenance_mode(

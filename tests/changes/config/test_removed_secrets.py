@@ -7,9 +7,9 @@ import pytest
 from corotui.changes.config.node_secrets import NODE_SECRETS
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
-from tests.changes.config.test_members import leaving_plan
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
+from tests.support.rollout.removal import leaving_plan
 
 pytestmark = pytest.mark.slow
 

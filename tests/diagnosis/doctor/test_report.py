@@ -26,6 +26,8 @@ from corotui.diagnosis.doctor.saved import past_time as past_events
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.past_time import diagnose_past
+from corotui.diagnosis.incidents.change_records import package_events
+from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.errors import FileError, NodeUnreachableError
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.legacy import legacy_event
@@ -154,7 +156,9 @@ async def test_html_report_escapes_hostile_node_output(nodes: Nodes) -> None:
         "charset", "class", "content", "http-equiv", "id", "lang", "name", "type"
     }  # fmt: skip
     assert not set(HOSTILE) & set(page) - {" ", "\n", *string.printable[:94]}
-    assert read_document(page.encode(), "x").nodes[0].journal == bundle.nodes[0].journal
+    stored = read_document(page.encode(), "x").nodes
+    assert stored[0].journal[0].startswith("corosync[1]: </script></pre><script>alert(1)</script><img src=")
+    assert stored[1].conf == bundle.nodes[1].conf
 
 
 WRONG = {"corotui_report": 1, "cluster": {"name": 1, "nodes": 3, "install": []}}
@@ -431,3 +435,11 @@ async def test_report_has_no_values_of_other_programs_but_their_errors(render, n
     assert "vogelsang" not in text
     assert "4111111111111111" not in text
     assert read_document(text.encode(), "r").nodes[0].stack_log == (line.split("vogelsang")[0] + "… with …",)
+
+
+async def test_report_keeps_the_versions_of_changed_packages(nodes: Nodes) -> None:
+    bundle, findings = await bundle_of(nodes)
+    (event,) = package_events("node1", "2027-01-08 20:40:26 upgrade nginx:amd64 1.26.3-3 1.26.3-3+deb13u12", UTC)
+    change = LoggedChange(LoggedChangeKind.PACKAGE, "node1", event.at, f"upgrade {event.detail}", evidence=(event,))
+    text = write_document(replace(bundle, changes=(change,)), findings)
+    assert read_document(text.encode(), "r").changes == (change,)
