@@ -63,14 +63,15 @@ _PIECE = regex(
     r"|(?P<digits>(?<![\w.-])\+?\(?\d{2,}(?:\)?[ /]\(?\d{2,}){2,}(?![\w:.-]))"  # a long number, written in groups
     rf"|(?P<word>{_WORD_CHARACTER}+(?:(?<=\w)'(?=\w){_WORD_CHARACTER}+)*)"
 )
-# A quotation that is not closed continues in the next line of the log.
+_ITEM = r"(?:[^(),'\"=]|(?<=\w)'(?=\w))*+"
+# A quotation or a list that is not closed continues in the next line of the log.
 _VALUE = regex(
     rf"(?P<harmless>{re.escape(REDACTED)}|(?<![\w.+-])(?:{_CODE})|`[^`]*`)"
     r"|(?P<query>\?[^\s\"']+)"
     r"|(?:(?<!\w)|(?<=\b[A-Z]))(?P<quote>['\"“‘«]|\$\$)"
     r"(?P<quoted>.*?)(?P<end>(?<!\\)(?P=quote)(?!\w|(?P=quote))|[”’»]|$)"
     rf"|(?P<equals>= ?)(?!{re.escape(REDACTED)})(?P<assigned>\([^()]*\)|[^\s,;'\"()\[\]=][^\s,;()\[\]]*)"
-    r"|\((?P<items>[^()'\"=]*,[^()'\"=]*)\)"
+    rf"|\((?P<items>\d+, [^()]*|{_ITEM},(?:{_ITEM},)*+{_ITEM})(?P<closing>\)|$)"
 )
 _ERROR_MESSAGE = regex(
     r"(?i)\b(?:errors?|fail\w*|fatal|not|no|cannot|can't|unable|denied|refused|invalid|time[d ]*out|missing|unknown"
@@ -144,7 +145,7 @@ class TextMask:
         # Sentences have commas in parentheses too, but they consist of plain words, and seldom of single ones.
         if MASK not in self._words(match["items"]) and all(len(item.split()) > 1 for item in items):
             return match[0]
-        return f"({','.join(map(self._value, items))})"
+        return f"({','.join(map(self._value, items))}{match['closing']}"
 
     def _value(self, text: str) -> str:
         value = text.strip()

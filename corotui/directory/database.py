@@ -21,6 +21,7 @@ from corotui.directory.files import (
     LocalWriteError,
     check_file,
     check_folder,
+    keep_out_of_git,
     make_folder,
     open_file,
     os_error_text,
@@ -147,6 +148,7 @@ class StateDatabase:
             reader.close()
 
     def __enter__(self) -> StateDatabase:
+        keep_out_of_git(self._path)
         with _translate_errors(self._path):
             self._leave_unwritable_file()
             if self._reader is None:

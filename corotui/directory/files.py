@@ -111,6 +111,7 @@ def replace_file(path: Path, data: bytes, *, mode: int | None = None, durable: b
     old = check_file(path)
     if mode is None:
         mode = 0o644 if old is None else stat.S_IMODE(old.st_mode)
+    keep_out_of_git(path)
     _put_in_place(path, data, mode, old, durable=durable)
     if durable:
         folder = os.open(path.parent, os.O_RDONLY)
@@ -159,6 +160,7 @@ def _put_in_place(path: Path, data: bytes, mode: int, old: os.stat_result | None
 def append_file(path: Path, data: bytes) -> None:
     """Append to a file, creating it with mode 0600 if necessary. Raises OSError or UntrustedFileError."""
     with os.fdopen(open_file(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND), "ab") as file:
+        keep_out_of_git(path)
         file.write(data)
 
 
@@ -193,13 +195,15 @@ def make_folder(path: Path, *, mode: int = 0o755) -> None:
         check_folder(path)
     except OSError as error:
         raise write_error(path, error) from None
-    _keep_out_of_git(path)
+    if missing:
+        keep_out_of_git(path)
 
 
-def _keep_out_of_git(written: Path) -> None:
+def keep_out_of_git(written: Path) -> None:
     """Give the state directory that contains a path a .gitignore, unless it has one.
 
-    Operators keep the cluster directory in git, but its state has logs, copied text and any inline key.
+    Operators keep the cluster directory in git, but its state has logs, copied text and any inline key. Call this
+    only together with a write, because a read-only command leaves the directory as it is.
     """
     if STATE_DIR not in written.parts:
         return

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 
 from corotui.cluster.model import Install, InstallMethod, Node, Ssh
 from corotui.directory.directory import Directory
-from corotui.directory.files import replace_file
+from corotui.directory.files import replace_file, write_atomic
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, WorkError
 
 ORIGINAL = """\
@@ -421,8 +422,13 @@ def test_existing_state_directory_gets_gitignore_with_next_write_and_keeps_an_ed
     directory = Directory.create(tmp_path / "db", "db")
     ignore_file = directory.state_dir / ".gitignore"
     ignore_file.unlink()
-    with directory.lock():
-        assert ignore_file.exists()
+    with closing(directory.open_database()) as database:
+        assert not ignore_file.exists()
+        with database:
+            assert ignore_file.exists()
+    ignore_file.unlink()
+    write_atomic(directory.state_dir / "yanked.txt", b"text")
+    assert ignore_file.exists()
     ignore_file.write_text("*.db\n")
-    with directory.lock():
-        assert ignore_file.read_text() == "*.db\n"
+    write_atomic(directory.state_dir / "yanked.txt", b"text")
+    assert ignore_file.read_text() == "*.db\n"

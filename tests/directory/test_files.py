@@ -236,6 +236,7 @@ def test_every_operation_on_the_cluster_directory_refuses_an_untrusted_file(
 def test_command_refuses_a_symlinked_state_directory(
     directory: Directory, tmp_path: Path, command: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    (directory.state_dir / ".gitignore").unlink()
     directory.state_dir.rmdir()
     directory.state_dir.symlink_to(tmp_path)
     before = sorted(tmp_path.iterdir())

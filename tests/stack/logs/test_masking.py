@@ -54,7 +54,7 @@ def test_masked_line_is_the_same_event(relay: str) -> None:
         "systemd[1]: walrus.service: Main process exited, code=exited, status=1/FAILURE",
         "systemd[1]: corosync.service: Failed with result 'exit-code'.",
         "pacemaker-fenced[14]: notice: Operation 'reboot' targeting cedar by birch for crmd.1406@birch.1a2b3c4d: OK",
-        "sudo[22]: root : USER=root ; COMMAND=/usr/bin/killall -9 corosync",
+        "sudo[22]: root : PWD=/etc/corosync ; USER=root ; COMMAND=/usr/bin/killall -9 corosync",
     ],
 )
 def test_known_message_of_the_cluster_stays_whole(message: str) -> None:

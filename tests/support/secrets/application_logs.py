@@ -21,6 +21,8 @@ MESSAGES = (
     _logged("DETAIL:  Key (login)=(jane.roe@example.org) already exists.", "already exists", "jane.roe", "example.org"),
     _logged("DETAIL:  Failing row contains (7, Grant Young, shadow, 987).", "Failing row", "Grant", "shadow", "987"),
     _logged("DETAIL:  Failing row contains (1, correct horse staple).", "Failing row contains", "correct", "horse"),
+    _logged("DETAIL:  Failing row contains (x, O'Callaghan, backup).", "Failing row", "Callaghan", "backup"),
+    _logged('DETAIL:  Failing row contains (1, {"a": 1}, second entry', "Failing row", "second entry"),
     _logged("STATEMENT:  insert into t values ('O''Callaghan', 'Nguyễn Hoa')", "insert into", "Callaghan", "Nguyễn"),
     _logged("STATEMENT:  update t set note = 'first entry", "update", "first entry"),
     _logged("\twith measles', pin = 4921 where zip = 80331", "where", "measles", "4921", "80331"),
