@@ -29,6 +29,7 @@ from corotui.patterns import regex
 MASK: Final = "…"
 MASK_NOTE: Final = f'In log lines and error messages, "{MASK}" replaces words that could be passwords or personal data.'
 _MAX_LINE = 4000  # characters; bounds the time that the patterns can take
+_MAX_DEPTH = 4  # quotations within quotations
 
 _IPV4 = r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\w|\.\d)"
 _IPV6_OR_MAC = r"(?<![\w:])(?=[\da-fA-F:]{0,40}::|(?:[\da-fA-F]{1,4}:){5})[\da-fA-F:]{2,39}(?<![^:]:)(?!\w)"
@@ -126,35 +127,36 @@ class TextMask:
         """Like `text`, for a message that is known to have no data of an application. Its figures and states stay."""
         return _REPEATED_MASK.sub(MASK, self._words(redact(text)[:_MAX_LINE], keeps_figures=True))
 
-    def _without_values(self, line: str) -> str:
+    def _without_values(self, line: str, depth: int = 0) -> str:
         parts = []
         position = 0
         for match in _VALUE.finditer(line):
             if match["harmless"] or match["query"]:
                 continue
-            parts += [self._words(line[position : match.start()]), self._enclosed(match)]
+            parts += [self._words(line[position : match.start()]), self._enclosed(match, depth)]
             position = match.end()
         return "".join([*parts, self._words(line[position:])])
 
-    def _enclosed(self, match: re.Match[str]) -> str:
+    def _enclosed(self, match: re.Match[str], depth: int) -> str:
         if match["quote"]:
-            return f"{match['quote']}{self._value(match['quoted'])}{match['end']}"
+            return f"{match['quote']}{self._value(match['quoted'], depth)}{match['end']}"
         if match["equals"]:
-            return f"{match['equals']}{self._value(match['assigned'])}"
+            return f"{match['equals']}{self._value(match['assigned'], depth)}"
         items = match["items"].split(",")
         # Sentences have commas in parentheses too, but they consist of plain words, and seldom of single ones.
         if MASK not in self._words(match["items"]) and all(len(item.split()) > 1 for item in items):
             return match[0]
-        return f"({','.join(map(self._value, items))}{match['closing']}"
+        return f"({','.join(self._value(item, depth) for item in items)}{match['closing']}"
 
-    def _value(self, text: str) -> str:
+    def _value(self, text: str, depth: int) -> str:
         value = text.strip()
         if not value or value in self._names or value in _SWITCHES or value == REDACTED:
             return text
         if _SYSTEM_PATH.fullmatch(value):
             return self._words(text)
-        if " " in value and _ERROR_MESSAGE.search(value):  # programs quote the errors of others, and so does corotui
-            return self._without_values(text)
+        # Programs quote the errors of others, and so does corotui.
+        if " " in value and depth < _MAX_DEPTH and _ERROR_MESSAGE.search(value):
+            return self._without_values(text, depth + 1)
         return text.replace(value, MASK)
 
     def _words(self, text: str, *, keeps_figures: bool = False) -> str:

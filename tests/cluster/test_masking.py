@@ -40,6 +40,10 @@ def test_each_line_of_a_text_is_masked() -> None:
     assert TextMask().text("update t set a = 'one\nzebra\ngiraffe'").splitlines()[1:] == [MASK, f"{MASK}'"]
 
 
+def test_deeply_nested_quotations_end_in_a_mask() -> None:
+    assert TextMask().text('"not ' * 800).rstrip().endswith(f'"{MASK}')
+
+
 @dataclass(frozen=True)
 class Result:
     node: str
