@@ -33,6 +33,7 @@ from corotui.errors import FileError, UntrustedFileError, UsageError, WorkError
 
 STATE_DIR = ".corotui"
 """The name of corotui's state directory inside a cluster directory."""
+_GITIGNORE = b"# Written by corotui. This directory has logs and can have secrets, so keep it out of git.\n*\n"
 
 
 def read_file(path: Path, *, hint: str = "", limit: int | None = None) -> bytes:
@@ -110,6 +111,7 @@ def replace_file(path: Path, data: bytes, *, mode: int | None = None, durable: b
     old = check_file(path)
     if mode is None:
         mode = 0o644 if old is None else stat.S_IMODE(old.st_mode)
+    keep_out_of_git(path)
     _put_in_place(path, data, mode, old, durable=durable)
     if durable:
         folder = os.open(path.parent, os.O_RDONLY)
@@ -158,6 +160,7 @@ def _put_in_place(path: Path, data: bytes, mode: int, old: os.stat_result | None
 def append_file(path: Path, data: bytes) -> None:
     """Append to a file, creating it with mode 0600 if necessary. Raises OSError or UntrustedFileError."""
     with os.fdopen(open_file(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND), "ab") as file:
+        keep_out_of_git(path)
         file.write(data)
 
 
@@ -192,6 +195,23 @@ def make_folder(path: Path, *, mode: int = 0o755) -> None:
         check_folder(path)
     except OSError as error:
         raise write_error(path, error) from None
+    if missing:
+        keep_out_of_git(path)
+
+
+def keep_out_of_git(written: Path) -> None:
+    """Give the state directory that contains a path a .gitignore, unless it has one.
+
+    Operators keep the cluster directory in git, but its state has logs, copied text and any inline key. Call this
+    only together with a write, because a read-only command leaves the directory as it is.
+    """
+    if STATE_DIR not in written.parts:
+        return
+    state_dir = next(folder for folder in (written, *written.parents) if folder.name == STATE_DIR)
+    ignore_file = state_dir / ".gitignore"
+    if not os.path.lexists(ignore_file):
+        with suppress(OSError):  # the write that follows reports why the directory cannot be written
+            _put_in_place(ignore_file, _GITIGNORE, 0o600, None, durable=False)
 
 
 def _chown_to_sudo_caller(created: Path) -> None:

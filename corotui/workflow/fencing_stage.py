@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from corotui.monitor.overview.model import unfenceable_nodes
+from corotui.stack.power.matrix import PowerReason
 from corotui.workflow.state import WorkflowState
 
 if TYPE_CHECKING:
@@ -61,6 +62,12 @@ def fencing_stage(state: WorkflowState) -> FencingStage:
     return FencingStage.UNTESTABLE
 
 
+def lacks_a_device(state: WorkflowState) -> bool:
+    """True if the last check of the devices has found a node that none of them covers."""
+    problems = () if state.power is None else state.power.matrix.problems
+    return any(problem.reason is PowerReason.NO_DEVICE for problem in problems)
+
+
 def last_fencings(state: WorkflowState) -> dict[str, LastTest]:
     """Return the failover test that last reset each node, according to the last review."""
     if state.review is None:
@@ -78,6 +85,14 @@ def unproven_nodes(state: WorkflowState) -> tuple[str, ...]:
     """Return the nodes that are not known to have passed a real fencing with the present configuration."""
     proven = [node for node, test in last_fencings(state).items() if test.has_passed]
     return tuple(node for node in state.node_names if node not in proven)
+
+
+def never_fenced_nodes(state: WorkflowState) -> tuple[str, ...]:
+    """Return the nodes that have not passed a real fencing with any configuration. Empty without a review."""
+    if state.review is None:
+        return ()
+    passed = [node for node, test in last_fencings(state).items() if test.has_ever_passed]
+    return tuple(node for node in state.node_names if node not in passed)
 
 
 def monitored_cib(state: WorkflowState) -> Cib | None:

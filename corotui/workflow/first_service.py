@@ -12,7 +12,7 @@ from corotui.stack.facts.model import IpAddress
 from corotui.stack.facts.subnets import subnets_of
 from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib
+from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, monitored_cib, never_fenced_nodes
 from corotui.workflow.state import AddressMove, WorkflowState
 
 _NEW = 3600.0  # seconds after its start for which the first address is offered a move
@@ -32,6 +32,8 @@ class ServiceStage(Enum):
     """The address has moved. It is not known yet whether another node reaches it."""
     NOT_REACHED = auto()
     """The check has failed, or was not possible."""
+    FENCING_UNTESTED = auto()
+    """The address answers, but a node, such as one that was added later, has not passed a real fencing."""
     REACHED = auto()
 
 
@@ -65,7 +67,11 @@ def _address_stage(state: WorkflowState, now: float) -> ServiceStage:
     check = state.address_check
     if check is None or check.move != move or check.reach is None:
         return ServiceStage.CHECKING
-    return ServiceStage.REACHED if check.reach.is_reached else ServiceStage.NOT_REACHED
+    if not check.reach.is_reached:
+        return ServiceStage.NOT_REACHED
+    if fence_devices(state) and never_fenced_nodes(state):
+        return ServiceStage.FENCING_UNTESTED
+    return ServiceStage.REACHED
 
 
 def _is_calm(state: WorkflowState) -> bool:

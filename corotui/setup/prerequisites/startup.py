@@ -17,7 +17,7 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.patterns import regex
 from corotui.stack.facts.model import NodeFacts
-from corotui.stack.facts.startup import StartSetting, Startup
+from corotui.stack.facts.startup import CONSOLE_SESSIONS, StartSetting, Startup
 
 _HARMLESS = regex(
     "Description|Documentation|After|Before|Wants|WantedBy|Also|Alias|Type|PIDFile|NotifyAccess|Kill.*|Restart.*"
@@ -26,10 +26,8 @@ _HARMLESS = regex(
     "|ConditionKernelCommandLine=!nocluster|Requires=network-online.target"
 )
 """The unit settings that cannot prevent a start or cut the daemon off. ExecStart has checks of its own."""
-_PACKAGED_PROGRAM = "/usr/sbin/corosync"
+_PACKAGED_DIRECTORIES = ("/usr/sbin/", "/usr/bin/", "/sbin/", "/bin/")
 _CHANGE_SESSIONS = 2
-_CONSOLE_SESSIONS = 4
-"""The console also has one session for the node's reports, and one for its log."""
 _FILE_VARIABLES = {"COROSYNC_MAIN_CONFIG_FILE": CONF_PATH, "COROSYNC_TOTEM_AUTHKEY_FILE": AUTHKEY_PATH}
 _TUNING_OPTIONS = {1: r"-[fp]+", 2: r"-[fprR]+|-P ?\S+", 3: r"-f|-l ?\S+"}
 """By major release, the options with which the daemon still starts and reads the usual files (exec/main.c)."""
@@ -55,13 +53,13 @@ def findings(facts: Mapping[str, NodeFacts], new: Collection[str], install: Inst
 
 
 def _ssh_sessions(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    allowed = facts.startup.ssh_sessions
-    if allowed is None or allowed >= _CONSOLE_SESSIONS:
+    if not facts.startup.lacks_ssh_sessions:
         return
-    why = f"A change needs one session for its lock and one for its commands. The console needs {_CONSOLE_SESSIONS}."
+    allowed = facts.startup.ssh_sessions or 0
+    why = f"A change needs one session for its lock and one for its commands. The console needs {CONSOLE_SESSIONS}."
     manual = (
         f"Find the setting on {node} with `grep -ri MaxSessions /etc/ssh`, and change it to 10, the default. Or end "
-        "sshd_config with `Match User NAME` and `MaxSessions 10`, for one user. Reload sshd, and restart corotui."
+        "sshd_config with `Match User NAME` and `MaxSessions 10`, for one user. Reload sshd, and check again."
     )
     yield Finding(
         Severity.ERROR if allowed < _CHANGE_SESSIONS else Severity.WARNING,
@@ -93,7 +91,9 @@ def _altered_service(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Find
     risky = _risky_settings(facts[node])
     if not risky:
         return
-    everywhere = set.intersection(*({_label(item) for item in _risky_settings(own)} for own in facts.values()))
+    everywhere = set(map(_label, risky))
+    for other in facts.values():
+        everywhere &= set(map(_label, _risky_settings(other)))
     unusual = [setting for setting in risky if _label(setting) not in everywhere]
     shown = unusual or risky
     files = list(dict.fromkeys(setting.source for setting in shown))
@@ -114,8 +114,8 @@ def _altered_service(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Find
 
 
 def _options(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    # The last assignment of a variable counts.
-    for setting in {variable.name: variable for variable in facts.startup.variables}.values():
+    last_assignments = {variable.name: variable for variable in facts.startup.variables}
+    for setting in last_assignments.values():
         usual = _FILE_VARIABLES.get(setting.name)
         if usual is None:
             yield from _wrong_options(node, facts, setting.value, setting.source)
@@ -178,7 +178,8 @@ def _two_installations(node: str, in_path: Sequence[str], of_service: str) -> Fi
 def _libraries(node: str, facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     """Libraries that all nodes have are probably intended, and a corosync that was built by hand needs its own."""
     paths = facts[node].startup.local_libraries
-    if not paths or facts[node].corosync.path not in ("", _PACKAGED_PROGRAM):
+    program = facts[node].corosync.path
+    if not paths or (program and not program.startswith(_PACKAGED_DIRECTORIES)):
         return
     is_intended = all(own.startup.local_libraries == paths for own in facts.values())
     patterns = format_list([f"{path}*" for path in paths])

@@ -20,7 +20,7 @@ from corotui.changes.config.members import (
 )
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.members import MemberPlanner
-from corotui.changes.config.plan.planner import make_plan, plan_rollout
+from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
@@ -35,14 +35,13 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.monitor.model import Ring
-from corotui.ssh.fanout import NodeResults, Shells
+from corotui.ssh.fanout import NodeResults
 from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.gather import PROXMOX
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.idle_pacemaker import start_idle_pacemaker
 from tests.support.rollout.plan_builder import (
-    CLUSTER,
     CONF,
     NAMES,
     RELOADED,
@@ -57,6 +56,7 @@ from tests.support.rollout.plan_builder import (
     ring_conf,
     with_device,
 )
+from tests.support.rollout.removal import leaving_plan
 from tests.support.rollout.voting_ring import kill
 
 pytestmark = pytest.mark.slow
@@ -308,12 +308,6 @@ def test_partitioned_node_is_restarted_instead_of_reloaded() -> None:
     assert not plan.node("node3").was_in_ring
 
 
-async def leaving_plan(machines: Machines, target: bytes = ring_conf(2)) -> Plan:
-    """Return the plan that removes node3 from the running cluster."""
-    known = {name: facts(name) for name in NAMES[:2]}
-    return await plan_rollout(Shells(machines), CLUSTER.with_replaced("node3"), target, known, members=THIRD_LEAVES)
-
-
 async def test_removal_with_restart_does_not_use_maintenance_mode(
     formed: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -356,10 +350,8 @@ async def test_removed_node_is_stopped_before_others_reload(formed: Machines) ->
     assert order.index("commit") < order.index("leave") < order.index("start")
     assert not gone.running
     assert not (gone.root / "enabled").exists()
-    names = {path.name: path.stat().st_mode & 0o7777 for path in gone.etc.iterdir()}
-    assert sorted(name.partition(".corotui-left-")[0] for name in names) == ["authkey", "corosync.conf"]
-    assert all(".corotui-left-" in name for name in names)
-    assert next(mode for name, mode in names.items() if name.startswith("authkey")) == 0
+    (kept,) = gone.etc.iterdir()
+    assert kept.name.startswith("corosync.conf.corotui-left-")
 
 
 async def test_removal_is_rolled_back_if_node_cannot_be_disabled(formed: Machines) -> None:

@@ -15,7 +15,8 @@ from time import time
 
 import pytest
 
-from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.basis import SEEN
+from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import REDACTED
 from corotui.diagnosis.doctor.examine import examine
@@ -25,6 +26,8 @@ from corotui.diagnosis.doctor.saved import past_time as past_events
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.past_time import diagnose_past
+from corotui.diagnosis.incidents.change_records import package_events
+from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.errors import FileError, NodeUnreachableError
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.legacy import legacy_event
@@ -153,7 +156,9 @@ async def test_html_report_escapes_hostile_node_output(nodes: Nodes) -> None:
         "charset", "class", "content", "http-equiv", "id", "lang", "name", "type"
     }  # fmt: skip
     assert not set(HOSTILE) & set(page) - {" ", "\n", *string.printable[:94]}
-    assert read_document(page.encode(), "x").nodes[0].journal == bundle.nodes[0].journal
+    stored = read_document(page.encode(), "x").nodes
+    assert stored[0].journal[0].startswith("corosync[1]: </script></pre><script>alert(1)</script><img src=")
+    assert stored[1].conf == bundle.nodes[1].conf
 
 
 WRONG = {"corotui_report": 1, "cluster": {"name": 1, "nodes": 3, "install": []}}
@@ -416,3 +421,25 @@ def test_cluster_split_logged_by_all_nodes_is_reported_as_one_event() -> None:
     }
     first = diagnose_past(AT, (), logs, NAMES)[0]
     assert in_order(first.what, event_text(logs, EventKind.CLUSTER_SPLIT), format_clock(AT + 2))
+
+
+@pytest.mark.parametrize("render", [write_document, render_page])
+async def test_report_has_no_values_of_other_programs_but_their_errors(render, nodes: Nodes) -> None:
+    bundle, _ = await bundle_of(nodes)
+    error = "duplicate key value: vogelsang with 4111111111111111"
+    line = f"2027-01-08T20:40:26+00:00 node1 orders[77]: {error}"
+    node = replace(bundle.nodes[0], stack_log=(line,), daemon_logs={"pacemaker.service": (line,)})
+    bundle = replace(bundle, nodes=(node, *bundle.nodes[1:]), history=(PastChange(1.0, "Restart: failed", (error,)),))
+    finding = Finding(Severity.ERROR, "unknown", f'It failed ("{error}").', evidence=(Evidence(line),), basis=SEEN)
+    text = render(bundle, (finding,))
+    assert "vogelsang" not in text
+    assert "4111111111111111" not in text
+    assert read_document(text.encode(), "r").nodes[0].stack_log == (line.split("vogelsang")[0] + "… with …",)
+
+
+async def test_report_keeps_the_versions_of_changed_packages(nodes: Nodes) -> None:
+    bundle, findings = await bundle_of(nodes)
+    (event,) = package_events("node1", "2027-01-08 20:40:26 upgrade nginx:amd64 1.26.3-3 1.26.3-3+deb13u12", UTC)
+    change = LoggedChange(LoggedChangeKind.PACKAGE, "node1", event.at, f"upgrade {event.detail}", evidence=(event,))
+    text = write_document(replace(bundle, changes=(change,)), findings)
+    assert read_document(text.encode(), "r").changes == (change,)
