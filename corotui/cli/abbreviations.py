@@ -30,7 +30,7 @@ _SHORTEST = {
     "corotui restore": _ROLLOUT,
     "corotui serve-metrics": {"--a": _NEW_KEYS, "--n": "--no-review", "--r": "--record"},
     "corotui start": {"--a": _NEW_KEYS, **_DIRECTORY},
-    "corotui status": {"--a": _NEW_KEYS},
+    "corotui status": {"--a": _NEW_KEYS, "--ap": "--approve-checks"},
     "corotui stop": _DIRECTORY,
     "corotui upgrade": _DIRECTORY,
     "corotui watch": {"--h": "--help"},

@@ -12,6 +12,7 @@ from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.cli import exit_codes
+from corotui.cli.command_approval import approve_commands
 from corotui.cli.outcome import exit_code, print_outcome, query_health
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.plan_output import warning_lines
@@ -35,6 +36,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import KeyChoice, PlanOptions
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
+from corotui.workflow.command_approvals import refuse_unapproved
 from corotui.workflow.workflow import Workflow
 
 PROCEED = "Run this plan?"
@@ -112,6 +114,7 @@ class Gate:
         plan = change.plan
         overrides = overrides_from(self._args) | change.inherited
         raise_refusals(plan, all_overrides(plan))  # report final refusals before any prompt
+        await self._approve_commands(plan)
         if not self.can_prompt:
             self._report_allowed(plan, overrides)
             approved = approve(plan, overrides, prompted=False)
@@ -125,6 +128,19 @@ class Gate:
         if is_prompted:
             await self._prompt(plan, change.question or PROCEED)
         return approve(plan, overrides | all_overrides(plan), prompted=is_prompted)
+
+    async def _approve_commands(self, plan: ChangePlan) -> None:
+        """Prompt for each new command of cluster.toml that the plan runs. --yes answers only the plan's own prompt."""
+        pending = self.workflow.approvals.pending_for(plan)
+        if not pending:
+            return
+        if not self.can_prompt:
+            raise refuse_unapproved(pending)
+        self.close()  # Ctrl+C at a prompt ends the command
+        discard_typed_input()  # a "y" for the plan may have been typed ahead
+        self._out.flush()
+        await approve_commands(self.workflow.approvals, pending, self._out, yes=False)
+        self._out.unseen_warnings = None  # the commands may have pushed the plan's risks off the screen
 
     def _report_allowed(self, plan: ChangePlan, overrides: Overrides) -> None:
         """Log the overridden checks if the plan, which lists their risks, is printed only as JSON."""

@@ -151,6 +151,10 @@ class Output:
         """
         self._write_message(self._prepare(line, sys.stderr))
 
+    def important_block(self, text: str) -> None:
+        """Write multi-line text to stderr, even with --quiet. A command of corotui in it is not completed."""
+        self._write_message(outgoing_text(text))
+
     def _prepare(self, line: str, stream: TextIO) -> str:
         text = outgoing_line(self.target.complete(line))
         if isinstance(line, Prose) and stream.isatty():

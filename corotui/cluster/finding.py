@@ -217,6 +217,8 @@ class Remedy:
     """The resource whose failures on `pacemaker_nodes` are cleared together with another change."""
     rebuilds: str = ""
     """The resource whose data on `node` the operator's own command replaces."""
+    rebuild_text: str = field(default="", metadata=NOT_STORED)
+    """That command, as cluster.toml has it."""
     starts_device: bool = False
     """True if a rollout starts corosync-qdevice after `commands`."""
     manual_commands: tuple[str, ...] = ()

@@ -94,6 +94,8 @@ class ClientProbe:
     command: str = field(default="", repr=False)
     others: tuple[ClientProbe, ...] = ()
     """The probes of further services. An attempt succeeds only if all probes do."""
+    service: str = field(default="", compare=False)
+    """The service whose table in cluster.toml has the probe, or "" if the operator has given it for one change."""
 
 
 class ProbeHealth(StrEnum):

@@ -13,10 +13,13 @@ from typing import Generic
 from corotui.classes import dataclass
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.gaps import QueryGap, describe_gaps
+from corotui.cluster.operator_commands import OperatorCommand
+from corotui.console.dialogs.approval import ApprovalDialog
 from corotui.console.session import Session
 from corotui.engine.approve.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import PlanChangedError
+from corotui.workflow.command_approvals import require_shown_whole
 
 _NOTHING_TO_DO = "There is nothing to do."
 
@@ -71,6 +74,9 @@ def confirm_plan(
     plan = dialog.plan
     overrides = all_overrides(plan)
     raise_refusals(plan, overrides)
+    if pending := console.workflow.approvals.pending_for(plan):
+        _approve_commands(console, pending, partial(confirm_plan, console, dialog, prepare, notice, if_none=if_none))
+        return
 
     async def run() -> None:
         await console.workflow.until_idle()  # a screen may have begun to refresh itself when the dialog closed
@@ -85,3 +91,22 @@ def confirm_plan(
         text = replace(text, risks=(notice, *text.risks))
     start = partial(console.background.start, run, is_change=True)
     console.confirm(dialog.title, start, text=text, is_dangerous=is_dangerous(plan), on_move=dialog.on_move)
+
+
+def _approve_commands(console: Session, commands: Sequence[OperatorCommand], then: Callable[[], None]) -> None:
+    """Prompt for the commands of cluster.toml that a plan runs, and call `then` if the operator approves them."""
+    for command in commands:
+        require_shown_whole(command)
+
+    async def record() -> None:
+        for command in commands:
+            console.workflow.approvals.approve(command)
+        then()
+
+    def closed(is_approved: bool | None) -> None:
+        if is_approved:
+            console.background.start(record)  # a dialog of background work ignores a repeated y
+
+    dialog = ApprovalDialog(commands)
+    dialog.is_unexpected = True  # the operator expects the plan, and may already be pressing y
+    console.open_dialog(dialog, closed)

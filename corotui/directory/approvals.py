@@ -1,42 +1,62 @@
-"""The checks that this user has approved. A check runs as root on a node, so a directory alone must not start it.
+"""The commands of cluster.toml that this user has approved. A directory alone must not run anything.
 
-An approval is kept outside the cluster directory, and holds for one directory, one service and one exact text.
+An approval is kept outside the cluster directory. It holds for one directory, one service, one key and one exact text.
 """
 
 from __future__ import annotations
 
 import hashlib
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
+from corotui.cluster.model import Cluster
+from corotui.cluster.operator_commands import CommandKind, OperatorCommand
 from corotui.directory.files import make_folder, read_optional, write_atomic
 from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import CorotuiError
 
 
-def is_approved(directory: Path, service: str, check: str) -> bool:
-    """True if the user has approved this check. A record that is unreadable, or that others can write, is none."""
+def is_approved(directory: Path, service: str, text: str, kind: CommandKind = CommandKind.CHECK) -> bool:
+    """True if the user has approved this command. A record that is unreadable, or that others can write, is none."""
     try:
-        return read_optional(_record(directory, service)) == _content(directory, service, check)
+        subject = _subject(directory, service, kind)
+        return read_optional(_record(subject)) == _content(subject, text)
     except (CorotuiError, OSError):
         return False
 
 
-def approve(directory: Path, service: str, check: str) -> None:
-    """Record the approval, which replaces that of the service's earlier check. Raises WorkError."""
-    record = _record(directory, service)
+def approve(directory: Path, service: str, text: str, kind: CommandKind = CommandKind.CHECK) -> None:
+    """Record the approval, which replaces that of the key's earlier text. Raises WorkError."""
+    subject = _subject(directory, service, kind)
+    record = _record(subject)
     make_folder(record.parent, mode=0o700)
-    write_atomic(record, _content(directory, service, check), mode=0o600)
+    write_atomic(record, _content(subject, text), mode=0o600)
 
 
-def _record(directory: Path, service: str) -> Path:
-    return user_state_folder() / "approved-checks" / hashlib.sha256(_subject(directory, service)).hexdigest()[:32]
+def unapproved(directory: Path, commands: Iterable[OperatorCommand]) -> list[OperatorCommand]:
+    """Return the commands that must not run yet."""
+    return [item for item in commands if not is_approved(directory, item.service, item.text, item.kind)]
 
 
-def _subject(directory: Path, service: str) -> bytes:
+def runnable_ready_commands(directory: Path, cluster: Cluster) -> dict[str, str]:
+    """Return the readiness commands for the guard. One that is not approved has no text, and fails without running."""
+    commands = {}
+    for service, text in cluster.ready_commands.items():
+        commands[service] = text if is_approved(directory, service, text, CommandKind.READY) else ""
+    return commands
+
+
+def _record(subject: bytes) -> Path:
+    return user_state_folder() / "approved-checks" / hashlib.sha256(subject).hexdigest()[:32]
+
+
+def _subject(directory: Path, service: str, kind: CommandKind) -> bytes:
+    # The records of checks are older than the other kinds, and have no key. No service has a space in its name.
+    name = service if kind is CommandKind.CHECK else f"{service} {kind}"
     # A symbolic link can be pointed at another directory later.
-    return os.fsencode(f"{directory.resolve()}\n{service}\n")
+    return os.fsencode(f"{directory.resolve()}\n{name}\n")
 
 
-def _content(directory: Path, service: str, check: str) -> bytes:
-    return _subject(directory, service) + hashlib.sha256(check.encode()).hexdigest().encode() + b"\n"
+def _content(subject: bytes, text: str) -> bytes:
+    return subject + hashlib.sha256(text.encode()).hexdigest().encode() + b"\n"

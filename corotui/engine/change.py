@@ -7,6 +7,7 @@ from functools import cached_property
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
+from corotui.directory.approvals import runnable_ready_commands
 from corotui.engine.approve.approval import Approved, P, raise_if_changed, verify
 from corotui.engine.approve.conflicts import ANY_CHANGE, Intent
 from corotui.engine.approve.harms import DOWNTIME, Accepted, Harm
@@ -47,7 +48,9 @@ class LockedChange:
 
     @cached_property
     def guard(self) -> Guard:
-        return Guard(self.accepted, self.site.directory.read_cluster().ready_commands, self._save_accepted)
+        directory = self.site.directory
+        commands = runnable_ready_commands(directory.path, directory.read_cluster())
+        return Guard(self.accepted, commands, self._save_accepted)
 
     def _approval(self) -> dict[str, object]:
         return {ACCEPTED: encode(self.guard.accepted), CHECKED_SERVICES: sorted(self.guard.ready_commands)}

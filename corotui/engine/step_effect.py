@@ -213,6 +213,8 @@ class LiveCluster:
 
     async def run_ready_command(self, line: str, service: str, pacemaker_name: str) -> str | None:
         """Return a phrase that says how the command has failed, or None if it has passed."""
+        if not line:  # see `runnable_ready_commands`
+            return "is not approved (use `corotui status --approve-commands`)"
         node = self._assumed.own_name(pacemaker_name)
         if node not in self._shells.by_node:
             return f"cannot run on {node}, which is not an online node of cluster.toml"

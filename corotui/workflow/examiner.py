@@ -13,6 +13,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import PEERS_NOT_CHECKED, Severity
 from corotui.cluster.gap_log import GapLog, noting_gaps
+from corotui.cluster.operator_commands import CommandKind, commands_in, unapproved_findings
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.advise.health import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case, OwnRecords
@@ -24,7 +25,7 @@ from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.incidents.coverage_text import unread_text, unreadable_nodes
 from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.log_context.incidents import incident_extents
-from corotui.directory.approvals import is_approved
+from corotui.directory.approvals import is_approved, unapproved
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import find_unfinished
 from corotui.errors import is_known_error
@@ -172,6 +173,7 @@ class Examiner(Operations):
             is_conf_from_node=not self.directory.is_saved,
             ssh_optional=state.ssh_optional,
             agents=self.agents,
+            approved_probes=self._approved_probes(),
             query_qnetd=self._query_qnetd,
             read_history=partial(replication_history, self.directory),
             declared=read_declarations(self.directory),
@@ -210,6 +212,12 @@ class Examiner(Operations):
         case = replace(found.case, context=replace(context, nodes=nodes))
         return replace(found, findings=(*found.findings, *check_findings(results)), nodes=nodes, case=case)
 
+    def _approved_probes(self) -> list[str]:
+        """Return the services whose `probe_command` may run."""
+        services = [service for service in self.state.cluster.services if service.probe_command]
+        path = self.directory.path
+        return [item.name for item in services if is_approved(path, item.name, item.probe_command, CommandKind.PROBE)]
+
     async def _query_qnetd(self, host: str, cluster_name: str) -> QnetdReport:
         if not self.may_log_in:
             return QnetdReport(host, "an automatic diagnosis does not log in; run `corotui doctor`")
@@ -217,7 +225,8 @@ class Examiner(Operations):
 
     def _read_records(self, found: Examination) -> OwnRecords:
         known = [node.view.changes for node in found.nodes]
-        warnings = (*damage_findings(known), *missed_change_findings(self.directory))
+        pending = unapproved(self.directory.path, commands_in(self.state.cluster.services))
+        warnings = (*damage_findings(known), *missed_change_findings(self.directory), *unapproved_findings(pending))
         records = OwnRecords(tuple(find_unfinished(self.directory, known)), warnings)
         probe = self.state.probe
         if probe is None:

@@ -13,6 +13,7 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
+from corotui.cluster.operator_commands import CommandKind, OperatorCommand
 from corotui.engine.approve.approval import Fingerprint
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
@@ -78,6 +79,12 @@ class FixPlan:
     def remedies(self) -> tuple[Remedy, ...]:
         """The remedies that copy a file to a node or run commands on it."""
         return (*self.backups, *(remedy for remedy in node_remedies(self.findings) if remedy.changes_node))
+
+    @property
+    def operator_commands(self) -> tuple[OperatorCommand, ...]:
+        """The commands of cluster.toml that the plan runs, apart from the readiness commands."""
+        rebuilds = [remedy for remedy in self.remedies if remedy.rebuilds]
+        return tuple(OperatorCommand(item.rebuilds, CommandKind.REBUILD, item.rebuild_text) for item in rebuilds)
 
     @property
     def parts(self) -> tuple[Plan, ...]:

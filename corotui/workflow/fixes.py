@@ -39,6 +39,7 @@ from corotui.cluster.model import InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.edit import set_addresses
 from corotui.conf.summary import summarize
+from corotui.directory.approvals import runnable_ready_commands
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, raise_refusals, verify
 from corotui.engine.approve.conflicts import ANY_CHANGE
@@ -422,7 +423,7 @@ class Fixes(Operations):
     async def _ask_guard(self, approved: Approved[FixPlan]) -> None:
         """Raise RefusedError unless the guard lets the remedies change Pacemaker's settings."""
         plan = approved.plan
-        guard = guard_without_journal(approved, self.state.cluster.ready_commands)
+        guard = guard_without_journal(approved, runnable_ready_commands(self.directory.path, self.state.cluster))
         cluster = LiveCluster(await self.shells.open(), plan.assumed, list(plan.assumed.pacemaker_names))
         guard.admit(await guard.check(GuardedStep(scenario_of(plan.remedies)), cluster))
 

@@ -43,6 +43,7 @@ from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.model import Node
 from corotui.conf.document import cluster_name, parse
 from corotui.conf.effects import QuorumConfig
+from corotui.directory.approvals import runnable_ready_commands
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.engine.approve.approval import Approved, all_overrides, approve, verify
@@ -230,7 +231,7 @@ class Qdevice(Operations):
 
     async def _ask_to_stop(self, run: JournaledRun, approved: Approved[QdevicePlan]) -> None:
         """Raise WorkError unless the guard lets corosync-qdevice stop while corosync.conf has the device."""
-        guard = guard_without_journal(approved, self.state.cluster.ready_commands)
+        guard = guard_without_journal(approved, runnable_ready_commands(self.directory.path, self.state.cluster))
         if obstacle := guard.check_device_stop(await query_ring(run.shells, self.expected_ring)):
             raise WorkError(f"corosync-qdevice was not stopped, because {obstacle.reason}", changed="")
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from corotui.classes import dataclass
 from corotui.cluster.check_text import check_fault
-from corotui.cluster.model import ServiceChecks
-from corotui.cluster.text import outgoing_line
+from corotui.cluster.operator_commands import CommandKind, OperatorCommand
 from corotui.directory import approvals
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.check_run import run_check
 from corotui.monitor.services.checks import place_check
+from corotui.workflow.command_approvals import require_shown_whole
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -21,17 +21,12 @@ def require_readable(service: str, check: str) -> None:
     """Raise UsageError unless a check is valid, and is shown exactly as it runs. A hidden part cannot be approved."""
     if fault := check_fault(check):
         raise UsageError(f"The check of {service} {fault}.", changed="")
-    if outgoing_line(check) != check:
-        raise UsageError(
-            f"The check of {service} cannot be shown as it is, because a part looks like a secret or is not readable.",
-            changed="",
-            next_step="Put that part into a file or a script on the nodes.",
-        )
+    require_shown_whole(OperatorCommand(service, CommandKind.CHECK, check))
 
 
 @dataclass
 class CheckSetup(Operations):
-    """What the console's dialog and `status --approve-checks` do. It blocks no operation."""
+    """What the console's dialog does. It blocks no operation."""
 
     directory: Directory
     shells: NodeShells
@@ -40,15 +35,6 @@ class CheckSetup(Operations):
     def check_of(self, service: str) -> str:
         """Return the service's check in cluster.toml, or ""."""
         return next((item.check for item in self.state.cluster.services if item.name == service), "")
-
-    def unapproved(self) -> list[ServiceChecks]:
-        services = [service for service in self.state.cluster.services if service.check]
-        return [item for item in services if not approvals.is_approved(self.directory.path, item.name, item.check)]
-
-    def approve(self, service: str, check: str) -> None:
-        """Approve the text that the operator has seen, whatever cluster.toml has by now. Raises UsageError."""
-        require_readable(service, check)
-        approvals.approve(self.directory.path, service, check)
 
     async def try_once(self, service: str, check: str) -> ServiceCheckResult:
         """Run a check that the operator has entered, where the monitor would run it. Raises UsageError."""
@@ -63,6 +49,7 @@ class CheckSetup(Operations):
     def save(self, service: str, check: str) -> None:
         """Write a check to cluster.toml and approve it. An empty text removes the check. Raises CorotuiError."""
         if check:
-            self.approve(service, check)
+            require_readable(service, check)
+            approvals.approve(self.directory.path, service, check)
         self.directory.write_check(service, check)
         self.local.refresh()

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from corotui.ssh.prompts import Prompter
     from corotui.workflow.actions import Actions
     from corotui.workflow.builds import Builds
+    from corotui.workflow.command_approvals import CommandApprovals
     from corotui.workflow.descriptions import Descriptions
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
@@ -89,6 +90,13 @@ class Workflow(StateStore):
         from corotui.workflow.ring import WatchedRing
 
         return WatchedRing(self, self.directory, self.shells, self.local)
+
+    @cached_property
+    def approvals(self) -> CommandApprovals:
+        """Finds and approves the commands of cluster.toml that need approval."""
+        from corotui.workflow.command_approvals import CommandApprovals
+
+        return CommandApprovals(self, self.directory)
 
     @cached_property
     def checks(self) -> CheckSetup:

@@ -59,6 +59,7 @@ async def count_prompts(monkeypatch, plan, answer):
         monkeypatch.setattr(module, "prompt_text", prompt)
     workflow = Mock()
     workflow.state.cluster.name = "db"
+    workflow.approvals.pending_for.return_value = []
     with closing(gate.Gate(workflow, argparse.Namespace(yes=False), Output(json=False))) as opened:
         await opened.run(AsyncMock(return_value=gate.Change(plan, AsyncMock())))
     return prompt.await_count

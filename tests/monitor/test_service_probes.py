@@ -66,7 +66,7 @@ async def test_service_that_is_unknown_down_or_moving_is_not_tried(server) -> No
 @pytest.mark.parametrize("runs_commands", [False, True])
 async def test_probe_command_runs_only_on_request(tmp_path, runs_commands: bool) -> None:
     services = [ServiceChecks("pgsql", probe_command=f": > {tmp_path}/written")]
-    await try_services(RING, services, no_shell, runs_commands=runs_commands)
+    await try_services(RING, services, no_shell, runs_commands_of=["pgsql" if runs_commands else "other"])
     assert (tmp_path / "written").exists() == runs_commands
 
 
@@ -109,7 +109,7 @@ async def test_nodes_cannot_confirm_the_failure_of_a_local_tunnel(refused, monke
 
 async def test_probe_health_never_makes_no_attempt(refused) -> None:
     services = [ServiceChecks("pgsql", probe="192.0.2.1:5432", probe_health=ProbeHealth.NEVER)]
-    assert not await try_services(RING, services, no_shell, runs_commands=True)
+    assert not await try_services(RING, services, no_shell, runs_commands_of=["pgsql"])
     assert not refused.called
 
 

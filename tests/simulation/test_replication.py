@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.directory import approvals
+from corotui.workflow.command_approvals import CommandApprovals
 from tests.support.simulation.driver import Driver, Start
 
 pytestmark = pytest.mark.root
@@ -108,6 +109,44 @@ def test_dry_run_runs_no_command_of_the_operator(driver: Driver, monkeypatch, li
     assert driver.cluster.nodes["node2"].read("/etc/ran") == b"", (
         "a change runs the command, so this test would notice it"
     )
+
+
+@pytest.mark.parametrize("key", ["ready", "probe_command"])
+@pytest.mark.parametrize("line", ["move db", "standby node1", "reboot node1", "failover-test --case switchover"])
+def test_no_flag_runs_or_skips_an_unapproved_command(driver: Driver, monkeypatch, key: str, line: str) -> None:
+    run = AsyncMock(return_value="")
+    monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", run)
+    driver.workstation.approves_commands = False
+    configure(driver, f'{key} = "true; touch /etc/ran"')
+    driver.accept(line, code=4)
+    assert "--approve-commands" in driver.last.messages + str(driver.last.documents)
+    assert "true; touch /etc/ran" in str(driver.last.documents[0])
+    assert (run.called, driver.calls, list(driver.cluster.hosts("db"))) == (False, [], ["node1"])
+    assert {node.read("/etc/ran") for node in driver.cluster.nodes.values()} == {None}
+
+
+@pytest.mark.parametrize("line", ["maintenance on", "standby node3"])
+def test_unapproved_commands_block_no_change_that_would_not_run_them(driver: Driver, line: str) -> None:
+    driver.workstation.approves_commands = False
+    configure(driver, 'ready = "false"\nprobe_command = "false"\nrebuild = "false"')
+    driver.accept(line)
+
+
+def test_guard_neither_runs_nor_skips_a_command_that_was_edited_after_the_plan(driver: Driver, monkeypatch) -> None:
+    configure(driver, 'ready = "true"')
+    path = driver.directory.path / "cluster.toml"
+    planned = CommandApprovals.pending_for
+
+    def edit_after_plan(approvals: CommandApprovals, plan):
+        pending = planned(approvals, plan)
+        path.write_text(path.read_text().replace('"true"', '"touch /etc/ran"'))
+        return pending
+
+    monkeypatch.setattr(CommandApprovals, "pending_for", edit_after_plan)
+    driver.accept("move db", code=4)
+    assert "is not approved" in driver.last.last_message
+    assert list(driver.cluster.hosts("db")) == ["node1"]
+    assert {node.read("/etc/ran") for node in driver.cluster.nodes.values()} == {None}
 
 
 def test_readiness_command_stands_in_for_an_unknown_state_but_not_for_a_fault(driver: Driver) -> None:

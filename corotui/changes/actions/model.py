@@ -11,6 +11,7 @@ from corotui.changes.actions.requests import (
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.model import ClientProbe
+from corotui.cluster.operator_commands import OperatorCommand, commands_of_probe
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.observe.probe import probe_sentences
@@ -90,6 +91,11 @@ class ActionPlan:
     def is_continuation(self) -> bool:
         """True if the plan only follows or ends an earlier change, whose takeover no check could prevent."""
         return all(step.name == RELEASE or step.scenario == Scenario() for step in self.steps)
+
+    @property
+    def operator_commands(self) -> tuple[OperatorCommand, ...]:
+        """The commands of cluster.toml that the plan runs, apart from the readiness commands."""
+        return commands_of_probe(self.probe)
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.model import ClientProbe
+from corotui.cluster.operator_commands import OperatorCommand, commands_of_probe
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
@@ -166,6 +167,11 @@ class FailoverPlan:
     def title(self) -> str:
         """The title for display and for the journal."""
         return f"{TITLE} ({format_list(list(dict.fromkeys(case.case.value for case in self.cases)))})"
+
+    @property
+    def operator_commands(self) -> tuple[OperatorCommand, ...]:
+        """The commands of cluster.toml that the plan runs, apart from the readiness commands."""
+        return commands_of_probe(self.request.probe)
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.model import ClientProbe
+from corotui.cluster.operator_commands import OperatorCommand, commands_of_probe
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
 from corotui.engine.approve.refusal import Refusal
@@ -94,6 +95,11 @@ class RebootPlan:
     def steps(self) -> tuple[RebootStep, ...]:
         """The steps that each node goes through."""
         return tuple(step for step in RebootStep if step is not RebootStep.COMMAND or self.request.command)
+
+    @property
+    def operator_commands(self) -> tuple[OperatorCommand, ...]:
+        """The commands of cluster.toml that the plan runs, apart from the readiness commands."""
+        return () if self.is_empty else commands_of_probe(self.request.probe)
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

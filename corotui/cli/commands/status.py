@@ -9,7 +9,6 @@ from enum import IntEnum
 
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
-from corotui.cli.prompts import confirm
 from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
 from corotui.cluster.finding import Finding, in_brief, referring_to_doctor
 from corotui.cluster.phrasing import excerpt, format_count
@@ -25,8 +24,8 @@ from corotui.workflow.workflow import Workflow
 async def status(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes once and print the state of the cluster."""
     async with open_cluster(args, out, evaluate=False) as workflow:
-        if args.approve_checks:
-            await _approve_checks(workflow, args, out)
+        if args.approve_commands:
+            await _approve_commands(workflow, args, out)
         await workflow.connect_while_importing("status")
         ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT, probes=True)
         cluster = workflow.state.cluster.name
@@ -44,19 +43,13 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     return ring_exit_code(ring)
 
 
-async def _approve_checks(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
-    from corotui.workflow.service_checks import require_readable  # the logins of a plain `status` must not wait for it
+async def _approve_commands(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
+    from corotui.cli.command_approval import approve_commands  # the logins of a plain `status` must not wait for it
 
-    services = workflow.checks.unapproved()
-    if not services:
-        out.info("No check needs approval.")
-    for service in services:
-        require_readable(service.name, service.check)
-        out.important(f"The check of {service.name} will run as root on its node, whenever corotui checks the cluster:")
-        out.important(f"    {service.check}")
-        await confirm(out, "Approve it?", yes=args.yes, refusal=f"The check of {service.name} was not approved.")
-        workflow.checks.approve(service.name, service.check)
-        out.info(f"Approved the check of {service.name}.")
+    pending = workflow.approvals.pending()
+    if not pending:
+        out.info("No command needs approval.")
+    await approve_commands(workflow.approvals, pending, out, yes=args.yes)
 
 
 def _in_brief(findings: Sequence[Finding]) -> list[Finding]:

@@ -72,7 +72,8 @@ def _add_watch_options(parser: Parser, *, interval: float) -> None:
 The exit code is 1 if corosync, Pacemaker or a service has a fault, or a change is unfinished. It is 0 for a cluster
 that is only degraded, as with an unfit standby, or at risk, as with a database without fencing.
 
-A service's `check` in cluster.toml runs on its node, once you have approved it; see `corotui man checks`.
+A service's `check` in cluster.toml runs on its node, once you have approved it; see `corotui man checks`. Its `ready`,
+`probe_command` and `rebuild` need the same approval.
 
 --all prints one line per cluster, most severe problem first, and never prompts. It connects to the clusters that you
 have opened before, to the clusters in their sibling directories, and to the clusters in DIR and its subdirectories.
@@ -93,8 +94,13 @@ def status(parser: Parser) -> None:
     mode = parser.add_mutually_exclusive_group()
     add_flag(mode, "--check", help="print one line and exit with a monitoring plugin's exit code")
     add_flag(mode, "--all", help="query all clusters: those opened before, their sibling directories, and those in DIR")
-    add_flag(mode, "--approve-checks", help="first show the new checks of cluster.toml, and prompt to approve them")
-    add_flag(parser, "--yes", help="with --approve-checks, do not prompt")
+    add_flag(
+        mode,
+        "--approve-commands",
+        "--approve-checks",
+        help="first show the new checks and commands of cluster.toml, and prompt to approve them",
+    )
+    add_flag(parser, "--yes", help="with --approve-commands, do not prompt")
 
 
 @GROUP.command(

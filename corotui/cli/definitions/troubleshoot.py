@@ -48,7 +48,7 @@ is 0 regardless of the findings. TIME is {TIME_FORMS}.
 
 --run-agents also checks whether the resources that Pacemaker does not monitor are still running, for example in
 maintenance mode. It runs the monitor action of their agents, and some agents, such as SAPInstance, change the node.
-It also runs each `probe_command` of cluster.toml. A service's `probe` is tried without this flag too.
+It also runs each approved `probe_command` of cluster.toml. A service's `probe` is tried without this flag too.
 
 --from FILE diagnoses without contacting any node. Pass any files, directories and archives, or - for standard input:
 logs, status output, a CIB, corosync.conf, a ticket that mixes them, or a report from `corotui report`.

@@ -8,6 +8,7 @@ from textual.widget import Widget
 
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import display_width
+from corotui.console.dialogs.approval import render_command
 from corotui.console.dialogs.base import Dialog
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row, mark
 from corotui.console.widgets import FormFields
@@ -50,7 +51,7 @@ class CheckForm(Dialog[str | None]):
         check = self._check
         note = f"{self._example.note} {_HOW}" if check == self._example.check else _HOW
         # The field shows only a part of a long text, and the operator must see all that is to run as root.
-        shown = context.text(check, style="strong", first="  ") if display_width(check) > context.width - _LABEL else []
+        shown = render_command(check, context) if display_width(check) > context.width - _LABEL else []
         return [*context.note(note), *shown, BLANK_ROW, *self._render_state(context)]
 
     def _render_state(self, context: RenderContext) -> list[Row]:

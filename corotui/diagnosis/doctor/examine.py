@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from enum import Enum, auto
@@ -77,7 +77,7 @@ class Agents(Enum):
     FENCE = auto()
     """The read-only actions of fence agents."""
     ALL = auto()
-    """Also the monitor actions of the resources that Pacemaker does not monitor, and each `probe_command`."""
+    """Also the monitor actions of the resources that Pacemaker does not monitor, and each approved `probe_command`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +109,7 @@ async def examine(
     agents: Agents = Agents.FENCE,
     query_qnetd: QnetdQuery | None = None,
     read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
+    approved_probes: Collection[str] = (),
     declared: Mapping[str, float] | None = None,
     stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
@@ -133,7 +134,8 @@ async def examine(
     compared with the file that prevails among them. The nodes in `ssh_optional` need not be reachable while they are
     members.
 
-    `query_qnetd` is called after the preliminary result.
+    `query_qnetd` is called after the preliminary result. `approved_probes` are the services whose `probe_command` the
+    user has approved.
 
     If `baseline` shows that another tool added or removed nodes, that finding is second only to a split brain. The
     cluster is then diagnosed as the nodes define it, without the removed nodes.
@@ -196,7 +198,7 @@ async def examine(
             shells, context, nodes, sleep, runs_agents=runs_agents, started=started, on_healthy_cib=on_cib
         )
         nodes = await _with_stored_data(shells, context, nodes)
-        nodes = await _with_clients(shells, context, nodes, runs_commands=runs_agents)
+        nodes = await _with_clients(shells, context, nodes, approved_probes if runs_agents else ())
         if nodes is not context.nodes:
             context, findings = await evaluate(nodes)
         nodes = await _with_life_probes(shells, context, await _with_layouts(shells, context), query_qnetd, power_limit)
@@ -275,7 +277,7 @@ async def _with_stored_data(
 
 
 async def _with_clients(
-    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...], *, runs_commands: bool
+    shells: Shells, context: DiagnosisContext, nodes: tuple[NodeEvidence, ...], runs_commands_of: Collection[str]
 ) -> tuple[NodeEvidence, ...]:
     """Return the evidence with the results of the services' probes. Without any, return `nodes` itself."""
     state = next((node.pacemaker for node in nodes if node.pacemaker), None)
@@ -284,7 +286,7 @@ async def _with_clients(
         return shells.shell(node)
 
     ring = replace(context.ring, pacemaker=state)
-    attempts = await try_services(ring, context.cluster.services, shell, runs_commands=runs_commands)
+    attempts = await try_services(ring, context.cluster.services, shell, runs_commands_of=runs_commands_of)
     if not attempts:
         return nodes
     return tuple(replace(node, clients=attempts) if node.pacemaker is state else node for node in nodes)

@@ -60,7 +60,9 @@ class ProbeResult:
 
 def probe_sentences(probe: ClientProbe | None) -> tuple[str, ...]:
     """Return what a plan says about its probe."""
-    return () if probe is None else (f"Measure each outage with {describe_probe(probe)}, from this machine.",)
+    if probe is None:
+        return ()
+    return (f"Measure each outage with {describe_probe(probe, in_plan=True)}, from this machine.",)
 
 
 def with_probe_result(outcome: Outcome, result: ProbeResult | None, *, is_complete: bool = True) -> Outcome:

@@ -6,9 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity
+from corotui.cluster.operator_commands import in_sentence
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.cluster.suggestions import verbatim
-from corotui.cluster.text import visible_line
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact, crash_impacts, worst_data_impacts
@@ -54,7 +53,7 @@ def data_impacts(
 
 
 def readiness_impact(service: str, line: str) -> DataImpact:
-    return DataImpact(service, DataEffect.CHECKED, verbatim(visible_line(line)))
+    return DataImpact(service, DataEffect.CHECKED, in_sentence(line))
 
 
 def _next_primaries(after: Resource) -> Sequence[str]:

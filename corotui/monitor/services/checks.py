@@ -159,7 +159,7 @@ def _not_run(result: ServiceCheckResult) -> Finding:
 
 
 def _not_approved(result: ServiceCheckResult) -> Finding:
-    advice = "Run `corotui status --approve-checks`, or press H on the service in the console."
+    advice = "Run `corotui status --approve-commands`, or press H on the service in the console."
     return Finding(
         Severity.WARNING,
         CHECK_NOT_APPROVED,

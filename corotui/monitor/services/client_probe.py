@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from corotui.cluster.model import HOST_AND_PORT_FORM, ClientProbe, ServiceChecks, split_host_and_port
+from corotui.cluster.operator_commands import in_sentence
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import bounded_text, one_line
@@ -46,16 +47,23 @@ def parse_address(text: str) -> ClientProbe:
 
 def configured_probe(services: Iterable[ServiceChecks]) -> ClientProbe | None:
     """Return one probe for all of these services, or None if cluster.toml gives them none."""
-    probes = [probe for item in services if (probe := probe_of(item.probe or None, item.probe_command))]
+    found = {item.name: probe_of(item.probe or None, item.probe_command) for item in services}
+    probes = [replace(probe, service=name) for name, probe in found.items() if probe is not None]
     return replace(probes[0], others=tuple(probes[1:])) if probes else None
 
 
-def describe_probe(probe: ClientProbe | None) -> str:
-    """Return the probe for a message, the journal and the report, without secrets. Return "" for no probe."""
+def describe_probe(probe: ClientProbe | None, *, in_plan: bool = False) -> str:
+    """Return the probe for a message, the journal and the report, without secrets. Return "" for no probe.
+
+    A plan shows a command of cluster.toml whole, as its approval does.
+    """
     if probe is None:
         return ""
     if probe.others:
-        return format_list([describe_probe(item) for item in (replace(probe, others=()), *probe.others)])
+        parts = (replace(probe, others=()), *probe.others)
+        return format_list([describe_probe(item, in_plan=in_plan) for item in parts])
+    if probe.command and probe.service and in_plan:
+        return in_sentence(probe.command)
     if probe.command:
         return verbatim(excerpt(public_command(probe.command), _MAX_COMMAND))
     return f"TCP port {probe.port} of {probe.host}"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.basis import SEEN
@@ -42,11 +42,11 @@ _ADVICE = (
 
 
 async def try_services(
-    ring: Ring, services: Sequence[ServiceChecks], shell: OpenShell, *, runs_commands: bool = False
+    ring: Ring, services: Sequence[ServiceChecks], shell: OpenShell, *, runs_commands_of: Container[str] = ()
 ) -> dict[str, ClientAttempt]:
     """Return the result for each started service that has a probe.
 
-    A `probe_command` runs only with `runs_commands`, because it may write to the service.
+    A `probe_command` runs only for the services in `runs_commands_of`. It needs approval, and may write to the service.
     """
     started = _started(ring.pacemaker)
     attempts = {}
@@ -54,7 +54,7 @@ async def try_services(
         probe = client_probe.configured_probe([service])
         if probe is None or service.name not in started or service.probe_health is ProbeHealth.NEVER:
             continue
-        if probe.command and not runs_commands:
+        if probe.command and service.name not in runs_commands_of:
             continue
         if service.probe_health is ProbeHealth.ALWAYS:
             attempts[service.name] = _attempt(probe)

@@ -21,6 +21,9 @@ import pytest
 
 from corotui.cli import gate
 from corotui.cli import main as cli
+from corotui.cluster.operator_commands import CommandKind, commands_in
+from corotui.directory import approvals
+from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import ChangePlan, all_overrides, approve
 from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
 from corotui.engine.approve.refusal import Override
@@ -110,6 +113,8 @@ class Workstation:
         self.next_request_fails = False
         self.breaks_query: Callable[[str, str], bool] = lambda node, name: False
         """Decides for each query, by its node and name, whether all its tools time out."""
+        self.approves_commands = True
+        """True if the operator has approved each `ready`, `probe_command` and `rebuild` of the directory."""
         self._loop = VirtualLoop(cluster.clock)
         self._loop.close()
 
@@ -188,6 +193,10 @@ class Workstation:
         clock = self.cluster.clock
         patch.chdir(self.directory)
         patch.setenv("XDG_STATE_HOME", str(self.directory.with_suffix(".state")))
+        if self.approves_commands:
+            for item in commands_in(Directory.open(self.directory).read_cluster().services):
+                if item.kind is not CommandKind.CHECK:
+                    approvals.approve(self.directory, item.service, item.text, item.kind)
         patch.setattr(time, "time", lambda: clock.unix_time)
         patch.setattr(time, "monotonic", lambda: clock.now)
         patch.setattr(time, "clock_gettime", lambda _: clock.now)

@@ -8,9 +8,9 @@ from dataclasses import replace
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.operator_commands import in_sentence
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, subjects_on
-from corotui.cluster.suggestions import verbatim
 from corotui.cluster.text import visible_line
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
@@ -303,12 +303,13 @@ def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tupl
         return (copy,)
     variables = (f"COROTUI_SERVICE={name}", f"COROTUI_NODE={node}", f"COROTUI_PRIMARY={problem.primary}")
     own = Remedy(
-        f"rebuild {name} on {node} with {verbatim(visible_line(rebuild))}",
+        f"rebuild {name} on {node} with {in_sentence(rebuild)}",
         node,
         (f"cd / && {command('env', *variables, 'sh', '-c', rebuild)}",),
         risk=Risk.NODE,
         consequence=f"Unless that command keeps the old data, the writes that only {node} has will be lost",
         rebuilds=name,
+        rebuild_text=rebuild,
     )
     return (own, copy)
 
