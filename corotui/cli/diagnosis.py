@@ -130,7 +130,13 @@ def print_diagnosis(
 def _as_offered(finding: Finding) -> Finding:
     """Return a finding without the commands of its fixes, and without a place that is not a line of a file."""
     place = finding.place if ":" in finding.place else ""
-    return replace(finding, place=place, remedies=tuple(map(_in_outline, finding.remedies)))
+    remedies = []
+    for remedy in finding.remedies:
+        outline = _in_outline(remedy)
+        if remedy == finding.decision:  # no next step leads there
+            outline = replace(outline, manual=f"To decide so, run `corotui doctor --fix {finding.code}`.")
+        remedies.append(outline)
+    return replace(finding, place=place, remedies=tuple(remedies))
 
 
 def _in_outline(remedy: Remedy) -> Remedy:
@@ -151,6 +157,8 @@ def _next_step_lines(guidance: Guidance, *, is_verbose: bool) -> list[str]:
     step = f"Next step: {guidance.title}."
     if guidance.is_automatic:
         step += f" Run `corotui doctor --fix {NEXT}`."
+    elif guidance.decision is not None:
+        step = f"Next step: {guidance.decision_text} run `corotui doctor --fix {finding.code}`."
     elif guidance.is_test:
         step += f" If it is confirmed, run `corotui doctor --fix {finding.code}`."
     elif guidance.alternative is None and finding.chosen_remedies:  # a retry, which needs the manual step first

@@ -51,7 +51,7 @@ def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -
 
 
 async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[bool, bool, float]:
-    """Run and verify the fix that --fix selects, or each next step that corotui can take.
+    """Run and verify the fix that --fix selects, or each next step that is an automatic repair.
 
     Return whether a fix failed, whether a signal interrupted it, and when the last diagnosis began.
     """
@@ -77,7 +77,7 @@ async def run_fixes(workflow: Workflow, args: argparse.Namespace, out: Output) -
             return failed, interrupted, began
         out.data(Prose(f"{out.mark('ok')} Done: {title}."))
         out.data()
-        # The operator has read about one step. The next may undo what a colleague has set on purpose.
+        # The operator has read about only one step.
         if args.yes:
             return False, False, began
 

@@ -345,7 +345,8 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
     node = (
         f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title and not remedy.pacemaker_change else ""
     )
-    yield Prose(f"    fix: {remedy.title}{node}")
+    label = "decision" if remedy.is_decision else "fix"
+    yield Prose(f"    {label}: {remedy.title}{node}")
     yield from remedy_details(remedy, " " * 6)
 
 

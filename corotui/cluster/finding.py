@@ -177,6 +177,27 @@ class PacemakerChange(StrEnum):
     """Confirm the fencing of missing nodes, and restore quorum without them."""
 
 
+class RemedyKind(StrEnum):
+    """Whether a remedy may be taken as the next step. The values appear in JSON."""
+
+    REPAIR = "repair"
+    """It restores what is meant to be."""
+    DECISION = "decision"
+    """It ends a state that someone may have chosen, or gives up a guarantee. It runs only if the operator names it."""
+
+
+_DECISIONS = frozenset(
+    {
+        PacemakerChange.END_MAINTENANCE,
+        PacemakerChange.END_NODE_MAINTENANCE,
+        PacemakerChange.END_STANDBY,
+        PacemakerChange.CLEAR_BANS,
+        PacemakerChange.ENABLE_RESOURCES,
+        PacemakerChange.CONFIRM_DEAD,
+    }
+)
+
+
 @dataclass(frozen=True, slots=True)
 class Remedy:
     """A fix for a finding: either an action and commands that corotui runs, or instructions for the operator."""
@@ -219,6 +240,10 @@ class Remedy:
     """The resource whose data on `node` the operator's own command replaces."""
     rebuild_text: str = field(default="", metadata=NOT_STORED)
     """That command, as cluster.toml has it."""
+    suspends: str = field(default="", metadata=NOT_STORED)
+    """The resource whose commits the remedy lets continue without a standby."""
+    decides: bool = field(default=False, metadata=NOT_STORED)
+    """True for a decision that no other field shows; see `kind`."""
     starts_device: bool = False
     """True if a rollout starts corosync-qdevice after `commands`."""
     manual_commands: tuple[str, ...] = ()
@@ -235,6 +260,16 @@ class Remedy:
     """Only for a remedy that saves what the other remedies could destroy: what to do if it fails."""
     withheld: Remedy | None = field(default=None, compare=False, metadata=NOT_STORED)
     """The automatic remedy that this advice replaces. Its plan is refused, unless the operator overrides that."""
+
+    @property
+    def kind(self) -> RemedyKind:
+        if self.decides or self.enables or self.suspends or self.pacemaker_change in _DECISIONS:
+            return RemedyKind.DECISION
+        return RemedyKind.REPAIR
+
+    @property
+    def is_decision(self) -> bool:
+        return self.kind is RemedyKind.DECISION
 
     @property
     def is_backup(self) -> bool:
@@ -263,8 +298,8 @@ class Remedy:
 
     @property
     def has_own_checks(self) -> bool:
-        """True if the plan first checks that a node is dead or that data is outdated, and states the risks itself."""
-        return self.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(self.rebuilds)
+        """True if the plan first checks that a node is dead or what state the data has, and states the risks itself."""
+        return self.pacemaker_change is PacemakerChange.CONFIRM_DEAD or bool(self.rebuilds or self.suspends)
 
     @property
     def is_guarded(self) -> bool:
@@ -275,6 +310,8 @@ class Remedy:
     @property
     def shown_commands(self) -> tuple[str, ...]:
         """The commands with which an operator could apply the remedy by hand."""
+        if self.suspends:  # a pasted line would skip the override for the loss of data
+            return ()
         return (*self.commands, *self.manual_commands)
 
     @property
@@ -292,6 +329,7 @@ class Remedy:
         document: dict[str, object] = encode(self)
         for name in ("starts_device", "manual_commands", "undo", "pacemaker_nodes", "cleans_up", "rebuilds"):
             del document[name]
+        document["kind"] = self.kind.value
         document["consequence"] = self.full_consequence
         document["commands"] = list(self.shown_commands)
         document["action"] = "" if self.action is None else self.action.to_json()
@@ -387,15 +425,24 @@ class Finding:
     def chosen_remedies(self) -> tuple[Remedy, ...]:
         """The remedies that corotui applies: the first automatic remedy for each affected node.
 
-        The remedy for a rollout has no node, because a rollout changes all nodes.
+        The remedy for a rollout has no node, because a rollout changes all nodes. A repair brings no decision along.
         """
         chosen: dict[str | None, Remedy] = {}
-        for remedy in self.remedies:
+        automatic = [remedy for remedy in self.remedies if remedy.is_automatic]
+        for remedy in automatic:
+            if remedy.is_decision and not automatic[0].is_decision:
+                continue
             target = None if remedy.rolls_out else remedy.node or self.node
             covers_finding = None in chosen or bool(self.node and chosen)
-            if remedy.is_automatic and not covers_finding:
+            if not covers_finding:
                 chosen.setdefault(target, replace(remedy, node=target))
         return tuple(chosen.values())
+
+    @property
+    def decision(self) -> Remedy | None:
+        """The decision that `--fix CODE` would make, or None if it would run a repair or nothing."""
+        first = next((remedy for remedy in self.remedies if remedy.is_automatic), None)
+        return first if first is not None and first.is_decision else None
 
     @property
     def has_specific_fix(self) -> bool:
@@ -483,7 +530,7 @@ def referring_to_doctor(finding: Finding) -> Finding:
     for remedy in finding.remedies:
         if remedy.is_guarded or remedy.has_own_checks:
             manual = "Run `corotui doctor`, which checks this fix before it applies it."
-            remedies.append(Remedy(remedy.title, manual=manual))
+            remedies.append(Remedy(remedy.title, manual=manual, decides=remedy.is_decision))
         else:
             remedies.append(remedy)
     return replace(finding, remedies=tuple(remedies))

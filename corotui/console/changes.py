@@ -306,6 +306,7 @@ async def fix(
 
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
+    named = {finding.decision.title for finding in findings if finding.decision is not None}
     # A reload loads whatever file each node has now, so it must not rely on a diagnosis that may be old.
     is_up_to_date = not is_outdated and not _reloads(findings)
 
@@ -319,6 +320,8 @@ async def fix(
         current = findings if is_up_to_date else await check_again()
         is_up_to_date = False
         chosen = [finding for finding in current if (finding.code, finding.node) in wanted and finding.chosen_remedies]
+        # A newer diagnosis may offer a decision in place of the repair that the operator has selected.
+        chosen = [finding for finding in chosen if finding.decision is None or finding.decision.title in named]
         if not chosen:
             return None
         plan = await workflow.fixes.plan(chosen)

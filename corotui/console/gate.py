@@ -5,6 +5,7 @@ If the plan has become out of date, the operator is prompted again with a new pl
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -100,12 +101,12 @@ def _approve_commands(console: Session, commands: Sequence[OperatorCommand], the
 
     async def record() -> None:
         for command in commands:
-            console.workflow.approvals.approve(command)
-        then()
+            await asyncio.to_thread(console.workflow.approvals.approve, command)
+        then()  # only after a wait does the task count as background work, whose dialog ignores a repeated y
 
     def closed(is_approved: bool | None) -> None:
         if is_approved:
-            console.background.start(record)  # a dialog of background work ignores a repeated y
+            console.background.start(record)
 
     dialog = ApprovalDialog(commands)
     dialog.is_unexpected = True  # the operator expects the plan, and may already be pressing y

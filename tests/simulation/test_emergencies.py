@@ -147,14 +147,33 @@ def test_rollback_of_a_new_node_asks_the_guard_although_queries_fail() -> None:
     run_safely("promotable/member-add/replication-queries-fail@71,queries-fail@93/recover+2/colleague/harmless")
 
 
-def test_ban_that_keeps_a_failed_resource_down_is_cleared_before_the_repair(start: Start) -> None:
+def test_ban_that_keeps_a_failed_resource_down_is_cleared_only_if_the_operator_names_it(start: Start) -> None:
     driver = start(replace(SINGLE, size=2))
     driver.cluster.pacemaker.faults.append(AgentFault("start", "node2", is_lasting=True))
     driver.as_colleague("crm_resource", "--ban", "--resource=db", "--node=node1")
     driver.settle()
     assert driver.cluster.hosts("db") == []
-    driver.accept("doctor --fix next")
+    driver.accept("doctor --fix next", code=1)
+    assert driver.cluster.hosts("db") == []
+    step = driver.last.documents[-1]["next_step"]
+    assert [remedy["kind"] for remedy in step["remedies"]] == ["repair", "decision"]
+    driver.accept(f"doctor --fix {step['code']}")
     assert driver.cluster.hosts("db") == ["node1"]
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [("maintenance on", "pacemaker-maintenance"), ("standby node1", "node-standby")],
+)
+def test_next_step_ends_no_deliberate_state(start: Start, line: str, code: str) -> None:
+    driver = start(SINGLE)
+    driver.accept(line)
+    driver.accept("doctor --fix next")
+    step = driver.last.documents[-1]["next_step"]
+    assert (step["code"], step["automatic"], step["remedies"][0]["kind"]) == (code, False, "decision")
+    assert not driver.last.plans
+    driver.accept(f"doctor --fix {code}")
+    assert driver.last.documents[-1]["next_step"] is None
 
 
 def test_hold_on_the_newest_data_ends_before_a_start_promotes_another_node() -> None:

@@ -22,8 +22,19 @@ from corotui.monitor.model import RingEvent
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
-from corotui.stack.replication.repair import DataDamage, DataProblem, data_problems, promoted_nodes, unread_primary
-from corotui.stack.replication.stored import UnreadData, query_stored, read_copies, unread_copies
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.query import with_replication
+from corotui.stack.replication.repair import (
+    DataDamage,
+    DataProblem,
+    data_problems,
+    promoted_nodes,
+    running_primary,
+    suspension_command,
+    unread_primary,
+)
+from corotui.stack.replication.stored import StoredData, UnreadData, query_stored, read_copies, unread_copies
 
 _DIAGNOSE_AGAIN = "Run `corotui doctor` again."
 _POWER_LIMIT = 20.0
@@ -54,7 +65,8 @@ async def check_remedies(
     dead = nodes_of(remedies, PacemakerChange.CONFIRM_DEAD)
     released = nodes_of(remedies, PacemakerChange.REMOVE_CONSTRAINT)
     rebuilds = [remedy for remedy in remedies if remedy.rebuilds]
-    if not (dead or released or rebuilds):
+    suspensions = [remedy for remedy in remedies if remedy.suspends]
+    if not (dead or released or rebuilds or suspensions):
         return FixChecks()
     stack = stack_of(situation.inputs.snapshots)
     readings = await query_stored(shells, assumed.databases, assumed.all_names)
@@ -66,6 +78,15 @@ async def check_remedies(
         DataImpact(remedy.rebuilds, DataEffect.UNKNOWN, f"the rebuild may delete writes that only {remedy.node} has")
         for remedy in rebuilds
     ]
+    for remedy in suspensions:
+        reason = f"new writes will exist only on {remedy.node} until you restore the synchronous replication"
+        data.append(DataImpact(remedy.suspends, DataEffect.AT_RISK, reason))
+    if suspensions:
+        state = stack.status
+        if state is not None:
+            cib = await fetch_cib(shells.shell(suspensions[0].node or ""))
+            state = await with_replication(state, cib, shells, assumed.pacemaker_names)
+        refusals += _refuse_suspensions(suspensions, stored, state, assumed)
     held = [item for item in stored if item.node in released and item.node in item.database.held_nodes]
     may_promote = bool(dead) or any(unread_primary(item, stored) for item in held)
     if may_promote and stack.status is not None and stack.cib is not None:
@@ -109,6 +130,19 @@ def _refuse_rebuilds(
     for remedy in rebuilds:
         if (remedy.rebuilds, remedy.node) not in needed:
             what = f"{remedy.rebuilds} on {remedy.node} is no longer a stopped instance that needs the primary's data."
+            yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
+
+
+def _refuse_suspensions(
+    suspensions: Sequence[Remedy], stored: Sequence[StoredData], state: Pacemaker | None, assumed: Assumptions
+) -> Iterator[Refusal]:
+    """The guarantee is given up only for writes that still hang. The command saves the setting that it has read."""
+    hanging = [resource.name for resource in state.service_resources if resource.blocks_writes] if state else []
+    for remedy in suspensions:
+        primary = running_primary(stored, remedy.suspends)
+        current = None if primary is None else (assumed.own_name(primary.node), (suspension_command(primary),))
+        if remedy.suspends not in hanging or current != (remedy.node, remedy.commands):
+            what = f"The writes to {remedy.suspends} no longer hang for the same reason, or could not be checked."
             yield Refusal(CHECK_FAILED, what, next_step=_DIAGNOSE_AGAIN)
 
 

@@ -61,7 +61,8 @@ async def forecast_fix(
 
 def changes_settings(remedy: Remedy) -> bool:
     """True if a remedy changes the settings of running daemons, where resources run, or their data."""
-    return remedy.reloads or bool(remedy.rebuilds) or remedy.pacemaker_change not in (None, PacemakerChange.START)
+    changes_data = bool(remedy.rebuilds or remedy.suspends)
+    return remedy.reloads or changes_data or remedy.pacemaker_change not in (None, PacemakerChange.START)
 
 
 async def predict_remedies(

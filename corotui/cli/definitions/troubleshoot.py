@@ -36,7 +36,8 @@ large packets were lost between two nodes, the doctor sends four more to a close
 problems that leave no trace in the logs, such as dropped large packets.
 
 --fix next takes the next step, verifies it, and continues until the cluster is healthy or a step needs you.
-With --yes, it takes one step only.
+With --yes, it takes one step only. It takes only repairs. A decision, such as ending a standby or maintenance mode, or
+giving up synchronous replication, needs --fix CODE.
 --fix CODE fixes the findings with that code and then diagnoses again. It also fixes other errors on the same nodes,
 because a node cannot rejoin until all of them are fixed. A fix needs a cluster directory. If you gave a host,
 corotui offers to save the cluster as one.

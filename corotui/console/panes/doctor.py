@@ -87,10 +87,10 @@ def render_doctor(
 
 
 def _brief_remedies(guidance: Guidance) -> tuple[Remedy, ...]:
-    """Return the remedies beside the next step. The risks of declaring a node dead are left to the plan for that."""
+    """Return the remedies beside the next step. A decision with checks of its own leaves its risks to its plan."""
     remedies = []
     for remedy in guidance.other_remedies:
-        if remedy == guidance.alternative:
+        if remedy == guidance.alternative and remedy.has_own_checks:
             remedies.append(replace(remedy, consequence=""))
         else:
             remedies.append(remedy)
@@ -112,6 +112,8 @@ def _render_step(guidance: Guidance, context: RenderContext, *, can_recover: boo
     is_recovery = can_recover and guidance.finding is not None and guidance.finding.code == CHANGE_INTERRUPTED
     if guidance.is_automatic or is_recovery:
         step = f"{guidance.title}. Press Enter."
+    elif guidance.decision is not None:
+        step = f"{guidance.decision_text} press f."
     elif guidance.is_test:
         step = f"{guidance.title}. If it is confirmed, press f."
     elif guidance.alternative is not None:
@@ -221,11 +223,11 @@ class DoctorPane(QueryPane):
         if finding is not None and finding.code == CHANGE_INTERRUPTED and self.state.recoverable:
             about = "continue, undo or forget the interrupted change; shows the plan first"
             return KeyBinding("enter", "recover", partial(choose_recovery, self.console), about, self.console.refusal())
-        # Enter must not lead to the declaration of a dead node while the next step is to power it on, nor to
-        # the fix of a cause that is not confirmed.
+        # Enter must not lead to a decision, nor to the fix of a cause that is not confirmed.
         guidance = self.workflow.doctor.guidance
-        is_alternative = finding == guidance.finding and (guidance.is_test or guidance.alternative is not None)
-        return replace(fix if finding and finding.chosen_remedies and not is_alternative else again, key="enter")
+        is_unconfirmed = finding == guidance.finding and guidance.is_test
+        has_repair = finding is not None and bool(finding.chosen_remedies) and finding.decision is None
+        return replace(fix if has_repair and not is_unconfirmed else again, key="enter")
 
     def fix(self, *findings: Finding) -> None:
         self._gone = None

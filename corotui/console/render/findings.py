@@ -64,7 +64,8 @@ def render_cause(finding: Finding, context: RenderContext, step: Sequence[Row] =
     rows += _render_test(finding, context, "  ")
     rest: list[Row] = []
     for remedy in finding.remedies:
-        rest += context.text(remedy.title or "apply the fix", first=StyledLine(("  Fix: ", "accent")), indent=2)
+        label = "  Decision: " if remedy.is_decision else "  Fix: "
+        rest += context.text(remedy.title or "apply the fix", first=StyledLine((label, "accent")), indent=2)
         rest += render_instructions(remedy, context)
     for effect in finding.effects:
         rest += context.note(effect, first=faint("  Effect: "))

@@ -69,25 +69,41 @@ class Guidance:
             return f"wait for {self.awaited}" if self.awaited else ""
         first = self.remedies[0]
         others = [remedy.node for remedy in self.finding.chosen_remedies[1:] if remedy.node and first.is_automatic]
-        return f"{first.title}, and likewise on {format_list(others, most=4)}" if others else first.title
+        title = f"{first.title}, and likewise on {format_list(others, most=4)}" if others else first.title
+        return f"decide whether to {title}" if first.is_decision else title
 
     @property
     def is_automatic(self) -> bool:
-        """True if corotui can take the next step."""
-        return self.remedy is not None and self.remedy.is_automatic
+        """True if the next step is a repair that corotui can run. Only then do `--fix next` and Enter take it."""
+        return self.remedy is not None and self.remedy.is_automatic and not self.remedy.is_decision
+
+    @property
+    def decision(self) -> Remedy | None:
+        """The next step, if it is a decision that corotui carries out once the operator names it."""
+        remedy = self.remedy
+        return remedy if remedy is not None and remedy.is_automatic and remedy.is_decision else None
+
+    @property
+    def decision_text(self) -> str:
+        """The sentences of a decision, up to the interface's way to make it."""
+        own = (PacemakerChange.CONFIRM_DEAD, PacemakerChange.REMOVE_CONSTRAINT)  # these end nobody's setting
+        if self.decision is None or self.decision.pacemaker_change in own:
+            return f"{self.title}. To go ahead,"
+        return f"{self.title}. Someone may have set this on purpose. To go ahead,"
 
     @property
     def alternative(self) -> Remedy | None:
-        """The declaration of dead nodes, if the next step is to bring those nodes or their fencing back."""
-        remedies = self.finding.remedies if self.finding else ()
-        return next((item for item in remedies[1:] if item.pacemaker_change is PacemakerChange.CONFIRM_DEAD), None)
+        """The decision that can replace a manual next step, such as the declaration of dead nodes."""
+        if self.finding is None or self.finding.decision == self.finding.remedies[0]:
+            return None
+        return self.finding.decision
 
     @property
     def other_remedies(self) -> tuple[Remedy, ...]:
         """The remedies of the finding that are no part of the next step."""
         if self.finding is None:
             return ()
-        nodes = {remedy.node for remedy in self.finding.chosen_remedies[1:]} if self.is_automatic else set()
+        nodes = {remedy.node for remedy in self.finding.chosen_remedies[1:]} if self.remedies[0].is_automatic else set()
         return tuple(item for item in self.remedies[1:] if not (item.is_automatic and item.node in nodes))
 
     def without_test(self, finding: Finding) -> Finding:
@@ -112,7 +128,7 @@ class Guidance:
             "code": finding.code,
             "node": finding.node,
             "automatic": self.is_automatic,
-            "has_alternative": self.alternative is not None,
+            "has_alternative": self.alternative is not None or self.decision is not None,
             "remedies": [remedy.to_json() for remedy in self.remedies],
         }
 

@@ -333,7 +333,8 @@ def _evidence_text(evidence: Evidence) -> str:
 def _remedy(remedy: Remedy) -> str:
     where = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
     consequence = f"{remedy.full_consequence.removesuffix('.')}." if remedy.full_consequence else ""
-    text = " ".join(filter(None, (f"Fix: {remedy.title}{where}.", consequence, remedy.manual)))
+    label = "Decision" if remedy.is_decision else "Fix"
+    text = " ".join(filter(None, (f"{label}: {remedy.title}{where}.", consequence, remedy.manual)))
     return _element("p", text) + (_pre("\n".join(remedy.shown_commands)) if remedy.shown_commands else "")
 
 

@@ -194,7 +194,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
         if missing := [node.name for node in state.members if not node.online]:
             names = format_list(missing, most=3)
             manual = f"Bring {names} back online first. A node that is offline when maintenance mode ends is fenced."
-            remedy = Remedy(remedy.title, manual=manual)
+            remedy = Remedy(remedy.title, manual=manual, decides=True)
         yield Finding(
             Severity.WARNING,
             MAINTENANCE,

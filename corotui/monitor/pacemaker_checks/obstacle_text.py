@@ -11,7 +11,13 @@ from corotui.cluster.phrasing import format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
 from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
 from corotui.monitor.pacemaker_checks.loops import FailureLoop, loop_of
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, attribute_source, start_obstacles
+from corotui.monitor.pacemaker_checks.obstacles import (
+    DELIBERATE,
+    Obstacle,
+    ObstacleKind,
+    attribute_source,
+    start_obstacles,
+)
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
@@ -157,9 +163,12 @@ def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequen
 def obstacle_remedies(view: PacemakerView, resource: Resource, obstacles: Sequence[Obstacle]) -> tuple[Remedy, ...]:
     """Return the remedies for the obstacles. Each of them is enough to give the resource a node."""
     remedies = (remedy for obstacle in obstacles for remedy in _remedies(view, resource, obstacle, obstacles))
-    # The end of a ban brings the service back on another node at once, which is more urgent than any repair.
-    ordered = sorted(dict.fromkeys(remedies), key=lambda item: item.pacemaker_change is not PacemakerChange.CLEAR_BANS)
-    return tuple(ordered[:3])
+    distinct = list(dict.fromkeys(remedies))
+    repairs = [remedy for remedy in distinct if not remedy.is_decision]
+    # The end of a ban brings the service back on another node immediately, so it is the first of the decisions.
+    decisions = [remedy for remedy in distinct if remedy.is_decision]
+    decisions.sort(key=lambda item: item.pacemaker_change is not PacemakerChange.CLEAR_BANS)
+    return tuple([*repairs[: 2 if decisions else 3], *decisions][:3])
 
 
 def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
@@ -248,7 +257,7 @@ def _management_remedy(view: PacemakerView, resource: Resource, obstacle: Obstac
             f"`{show}` on {node} shows the setting, which may be under a rule."
         )
     if not any(failure.task == PROBE for failure in view.present_failures(resource)):
-        return Remedy(title, manual=f"When the maintenance is finished, {step}")
+        return Remedy(title, manual=f"When the maintenance is finished, {step}", decides=True)
     manual = (
         f"{correction(view, resource).steps} Then run `{command('corotui', 'cleanup', resource.name)}`. "
         f"If {resource.name} does not fail again, {step} "
@@ -307,7 +316,7 @@ def _remedies(
             )
             yield Remedy(f"bring {names} back", privileged=False, manual=manual)
         case kind if kind in _ADVICE and kind is obstacles[0].kind:
-            yield Remedy(_goal(resource, kind), manual=_ADVICE[kind])
+            yield Remedy(_goal(resource, kind), manual=_ADVICE[kind], decides=kind in DELIBERATE)
 
 
 def _unreachable_target(view: PacemakerView, obstacle: Obstacle) -> str:

@@ -158,7 +158,7 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         finding = _with_other_obstacles(view, root, finding)
     if outage.kind is ObstacleKind.DISABLED and others and outage.paths:
         manual = f"If {root.name} must stay off, remove this dependency instead: {outage.paths[-1]}."
-        other_way = Remedy(f"let {format_list(others, most=3)} run without {root.name}", manual=manual)
+        other_way = Remedy(f"let {format_list(others, most=3)} run without {root.name}", manual=manual, decides=True)
         finding = replace(finding, remedies=(*finding.remedies, other_way))
     return _with_delayed_recoveries(view, outage, finding)
 

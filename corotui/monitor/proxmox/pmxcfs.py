@@ -92,7 +92,11 @@ def force_quorum_remedies(views: Sequence[NodeView], survivor: str) -> tuple[Rem
         f"Only if all missing nodes are powered off and stay off, run `{line}` on {survivor}. If they are still "
         "running, both sides could start the same guest. A guest with replicated storage loses its newest writes."
     )
-    return (Remedy("make /etc/pve writable without the missing nodes", survivor, risk=Risk.RING, manual=manual),)
+    return (
+        Remedy(
+            "make /etc/pve writable without the missing nodes", survivor, risk=Risk.RING, manual=manual, decides=True
+        ),
+    )
 
 
 def pmxcfs_summary(views: Sequence[NodeView]) -> str:

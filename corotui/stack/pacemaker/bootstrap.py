@@ -48,7 +48,7 @@ def waiting_bootstrap(cib: Cib, resource: Resource) -> Bootstrap | None:
         return None
     numbers = {}
     awaited = []
-    for node in _members(cib.config(resource.name).parameters):
+    for node in members_of(cib.config(resource.name).parameters):
         attributes = cib.attributes.get(node, {})
         if attributes.get(f"{resource.name}-safe-to-bootstrap") == "1" or f"{resource.name}-bootstrap" in attributes:
             return None
@@ -60,7 +60,7 @@ def waiting_bootstrap(cib: Cib, resource: Resource) -> Bootstrap | None:
     return Bootstrap(numbers, tuple(awaited)) if numbers and awaited else None
 
 
-def _members(parameters: Mapping[str, str]) -> list[str]:
+def members_of(parameters: Mapping[str, str]) -> list[str]:
     """Return the Pacemaker names of the members. cluster_host_map has the form PACEMAKER:GALERA;..."""
     if any(len(parameters.get(name, "")) >= MAX_NAME for name in ("wsrep_cluster_address", "cluster_host_map")):
         return []  # the value was cut, so its last name is wrong

@@ -64,6 +64,8 @@ class Operator:
         self.steps.append(step)
         if offered["automatic"]:
             self._fix("next", step)
+        elif offered["has_alternative"] and remedy["kind"] == "decision" and not remedy["manual"]:
+            self._fix(offered["code"], step)
         elif remedy["commands"]:
             for line in remedy["commands"]:
                 done = execute(self.practice.name, remedy["node"], ["bash", "-c", line], timeout=_STEP_LIMIT)

@@ -99,6 +99,9 @@ class Site:
             elif step["automatic"]:
                 self.steps.append(step["code"])
                 self.run("doctor", "--fix", "next", "--yes")
+            elif step["has_alternative"] and step["remedies"][0]["kind"] == "decision":
+                self.steps.append(step["code"])
+                self.run("doctor", "--fix", step["code"], "--yes")
             elif not self._take_manual_step(step):
                 self.steps.append(f"stuck at {step['code']}")
                 return False

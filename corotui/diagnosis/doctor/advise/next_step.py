@@ -1,4 +1,7 @@
-"""Chooses the doctor's next step: first the service, then the redundancy, then the leftovers. Pure."""
+"""Chooses the doctor's next step: first the service, then the redundancy, then the leftovers. Pure.
+
+Any repair comes before a decision, because the repair may make the decision unnecessary.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     may_be_split = bool(objections_to_declaring(context))
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
     candidates.sort(key=lambda finding: finding.code == UNCLEAN)  # without quorum, Pacemaker fences no node anyway
-    chosen = min(candidates, key=urgency, default=None)
+    chosen = min(candidates, key=lambda item: (_is_up_to_operator(item, urgency(item)), urgency(item)), default=None)
     if chosen is not None and chosen.code == CHANGE_INTERRUPTED:  # the recovery would fail at that start again
         obstacles = [
             finding for finding in candidates if prevents_start(finding) and not finding.remedies[0].starts_daemon
@@ -63,7 +66,8 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     # A start can promote a node. A held node may have the newest data, so it must be eligible by then. The hold
     # may also be the reason why its resource is stopped.
     if chosen is not None and (chosen.remedies[0].starts_daemon or chosen.code == "resource-stopped"):
-        chosen = next((finding for finding in candidates if finding.code == HELD), chosen)
+        holds = [finding for finding in candidates if finding.code == HELD and not finding.remedies[0].is_decision]
+        chosen = next(iter(holds), chosen)
     # Only Pacemaker's state shows whether a lost node was a primary, which must be prepared before it boots.
     if chosen is not None and chosen.code == NODE_UNREACHABLE and chosen.remedies[0].risk is Risk.NODE:
         unread = [finding for finding in findings if finding.code == PACEMAKER_UNKNOWN and finding.remedies]
@@ -82,6 +86,16 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
         if is_loop and not finding.remedies[0].is_automatic:
             return Guidance(outage, finding)
     return Guidance(outage, awaited=awaited)
+
+
+def _is_up_to_operator(finding: Finding, urgency: Urgency) -> bool:
+    """True if a finding has a decision, and before it at most general advice."""
+    if urgency in _IMMEDIATE:  # no repair elsewhere ends these
+        return False
+    specific = [remedy for remedy in finding.remedies if not remedy.is_general]
+    if not specific:  # hanging writes are a symptom, so any step that brings a standby back says more
+        return urgency is Urgency.WRITES
+    return specific[0].is_decision
 
 
 def _has_step(finding: Finding, *, is_healthy: bool) -> bool:

@@ -53,7 +53,7 @@ def without_unsafe_steps(context: DiagnosisContext, findings: Sequence[Finding])
             if remedy.starts_daemon and node is not None and node in unprepared:
                 remedies.append(Remedy(f"first {unprepared[node]}", node))
             elif remedy.is_automatic and is_split:  # it could merge partitions that have diverged
-                remedies.append(Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=_DURING_SPLIT))
+                remedies.append(replace(_withheld(remedy, _DURING_SPLIT), withheld=None))
             elif remedy.is_automatic and has_diverged:
                 remedies.append(_withheld(remedy, _DIVERGED))
             elif remedy.is_automatic and is_uncompared and may_reconnect(finding):
@@ -88,7 +88,8 @@ def without_fenced_starts(findings: Sequence[Finding]) -> Sequence[Finding]:
 
 
 def _withheld(remedy: Remedy, reason: str) -> Remedy:
-    return Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=reason, withheld=remedy)
+    advice = Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=reason, withheld=remedy)
+    return replace(advice, decides=remedy.is_decision)
 
 
 def may_reconnect(finding: Finding) -> bool:
@@ -105,7 +106,9 @@ def _before_recovery(remedy: Remedy) -> Remedy:
     """Return a remedy without its start, which an unfinished change would refuse. The recovery starts corosync."""
     title = f"let corosync start again on {remedy.node}"
     consequence = "corosync stays stopped until `corotui recover` has run."
-    return Remedy(title, remedy.node, remedy.commands, consequence=consequence, action=remedy.action)
+    return Remedy(
+        title, remedy.node, remedy.commands, consequence=consequence, action=remedy.action, decides=remedy.decides
+    )
 
 
 def with_emergency_steps(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:

@@ -26,6 +26,8 @@ from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import DependencyKind
 
+PORT_CLOSED = "service-port-closed"
+
 
 def failed_probes(context: DiagnosisContext) -> Iterator[Finding]:
     """Yield the findings of the checks, and `service-probe-failed`, as an error if it counts.
@@ -67,10 +69,10 @@ def closed_ports(context: DiagnosisContext) -> Iterator[Finding]:
     for service in view.state.services:
         everywhere = []
         has_open_port = False
-        virtual = _virtual_addresses(view, service.resources)
+        virtual = virtual_addresses(view, service.resources)
         for resource in service.resources:
             hosts = [nodes[name] for name in resource.serving if name in nodes]
-            for port in _ports(view, resource, hosts):
+            for port in listening_ports(view, resource, hosts):
                 able = [nodes[name] for name in _able_nodes(view, resource) if name in nodes]
                 rules = [rule for node in able if (rule := _dropping_rule(node, hosts, port, virtual))]
                 if len(rules) == len(able):
@@ -132,7 +134,7 @@ def _unused_address(name: str, address: Resource, node: str, listener: TcpListen
     return Finding(Severity.WARNING, "service-not-listening", what, why=why, remedies=(remedy,), basis=basis)
 
 
-def _ports(view: PacemakerView, resource: Resource, hosts: Sequence[NodeEvidence]) -> list[int]:
+def listening_ports(view: PacemakerView, resource: Resource, hosts: Sequence[NodeEvidence]) -> list[int]:
     config = view.config(resource)
     own = [item for node in hosts for item in node.listeners if item.belongs_to(resource.name, config)]
     return sorted({listener.port for listener in own if not listener.is_local})
@@ -145,7 +147,7 @@ def _able_nodes(view: PacemakerView, resource: Resource) -> Iterator[str]:
             yield node.name
 
 
-def _virtual_addresses(view: PacemakerView, resources: Sequence[Resource]) -> list[IpAddress]:
+def virtual_addresses(view: PacemakerView, resources: Sequence[Resource]) -> list[IpAddress]:
     texts = [view.config(item).parameters.get("ip", "") for item in resources if traits_of(item.agent).is_address]
     return [ip for ip in map(parse_address, texts) if ip is not None]
 
@@ -188,7 +190,7 @@ def _finding(
     manual = f"Allow it for the clients in {rules[0].source}, and make the rule permanent."
     finding = Finding(
         Severity.ERROR if serving else Severity.WARNING,
-        "service-port-closed",
+        PORT_CLOSED,
         f"{resource.name} listens on TCP port {port}, which the firewall of {names} blocks.",
         why=why,
         evidence=tuple(rules),

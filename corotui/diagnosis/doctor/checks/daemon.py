@@ -782,7 +782,7 @@ def not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why="The service is enabled on most other nodes. After a reboot, this node rejoins only if another unit, "
         "such as Pacemaker's, starts corosync.",
         evidence=(Evidence("the service is disabled", node.name, source),),
-        remedies=(Remedy(f"enable corosync on {node.name}", node.name, (manager.enable_command,)),),
+        remedies=(Remedy(f"enable corosync on {node.name}", node.name, (manager.enable_command,), decides=True),),
         basis=REPORTED,
     )
 
@@ -798,7 +798,7 @@ def pacemaker_not_enabled(context: DiagnosisContext, node: NodeEvidence) -> Iter
             f"Pacemaker is not enabled to start at boot on {node.name}.",
             why="The service is enabled on most other nodes. After a reboot, this node will not run resources.",
             evidence=(Evidence("the service is disabled", node.name, "systemctl is-enabled pacemaker"),),
-            remedies=(Remedy(f"enable Pacemaker on {node.name}", node.name, commands),),
+            remedies=(Remedy(f"enable Pacemaker on {node.name}", node.name, commands, decides=True),),
             basis=REPORTED,
         )
 

@@ -9,17 +9,17 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.operator_commands import in_sentence
-from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, subjects_on
 from corotui.cluster.text import visible_line
+from corotui.diagnosis.doctor.checks.lost_members import uncompared_members
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.monitor.data_at_stake import sightings
-from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT, SUSPENDED, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.codes import SUSPENDED, WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.findings import hold_finding
 from corotui.monitor.pacemaker_checks.view import PacemakerView
-from corotui.stack.logs.model import JOURNAL
 from corotui.stack.pacemaker.commands import cleanup_remedy, hold_remedy, node_cleanup_command, removal_remedy
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -52,7 +52,6 @@ UNREAD = "data-unread"
 STOP_OUTDATED = "failed-stop-outdated"
 RETURN_UNSAFE = "return-unsafe"
 MOVE_LEFT = "constraint-left-over"
-_MAX_QUOTE = 240  # characters; PostgreSQL puts the reason after the address
 _PAF_PRIMARY_SCORE = 1001
 """PAF 2.3 gives this score to the primary, and at most 1000 to a standby (pgsqlms, _check_locations)."""
 _CONSEQUENCES = {
@@ -66,6 +65,10 @@ _CONSEQUENCES = {
 }
 _IF_UNREADABLE = (
     "If that hangs, check the storage. If the control file is damaged, move the data aside, and run the doctor again."
+)
+_GALERA_RETURN = (
+    "If {node} may have writes that the other members lack, first save a copy of its data directory, and then delete "
+    "grastate.dat there, so that Galera replaces its data. corotui does not check that"
 )
 _WAL_REMOVED = "It cannot catch up. To keep that from recurring, use a replication slot or raise wal_keep_size."
 
@@ -81,6 +84,7 @@ def data_findings(context: DiagnosisContext) -> Iterator[Finding]:
     if view is not None:
         yield from _failed_stops(context, view)
         yield from _unsafe_returns(context, view)
+        yield from _uncompared_returns(context, view)
         yield from _own_constraints(context, view, problems_in(context))
 
 
@@ -279,7 +283,8 @@ def _last_resort(problem: DataProblem, node: str, releases: Sequence[str]) -> Re
         f"Do this only if the data of {problem.newer} is lost for good, or is older. Writes that only it has are lost."
     )
     commands = (*recovery, *releases)
-    return Remedy(f"continue with the data of {node}", node, risk=Risk.RING, manual=manual, manual_commands=commands)
+    title = f"continue with the data of {node}"
+    return Remedy(title, node, risk=Risk.RING, manual=manual, manual_commands=commands, decides=True)
 
 
 def _repairs(context: DiagnosisContext, problem: DataProblem, node: str) -> tuple[Remedy, ...]:
@@ -396,33 +401,27 @@ def _copy(problem: DataProblem, primary: StoredData, node: str) -> Remedy:
     return Remedy(title, node, manual=manual, manual_commands=copy_commands(data, primary.node))
 
 
-def offer_release(context: DiagnosisContext, findings: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
-    """Add the command that lets hanging writes continue. The agent `pgsql` manages that setting itself."""
-    primary = running_primary(context.stored, finding.place) if finding.code == WRITES_BLOCKED else None
-    if primary is None or not primary.database.is_paf or not primary.synchronous_names:
+def offer_release(context: DiagnosisContext, _: Sequence[Finding], finding: Finding) -> tuple[Remedy, ...]:
+    """Add the decision to let hanging writes continue, after the repair. The agent `pgsql` manages the setting."""
+    if finding.code != WRITES_BLOCKED:
         return finding.remedies
+    # Only a standby's own finding can say how to repair it.
+    general = tuple(replace(remedy, is_general=True) for remedy in finding.remedies)
+    primary = running_primary(context.stored, finding.place)
+    if primary is None or not primary.database.is_paf or not primary.synchronous_names:
+        return general
     node = _node_of(context, primary).name
-    risk = f"Until you restore the setting, new writes exist only on {node}, and a failover loses them."
     release = Remedy(
         "let writes continue without a standby",
         node,
+        (suspension_command(primary),),
         risk=Risk.NODE,
-        manual=f"{risk} {_describe_repair(findings, finding.place)}".strip(),
-        manual_commands=(suspension_command(primary),),
+        consequence=f"Until you restore the setting, new writes exist only on {node}, and a failover loses them",
+        suspends=finding.place,
     )
     if correction := _list_correction(context, primary):
         return (correction, release)
-    return (release, *finding.remedies)
-
-
-def _describe_repair(findings: Sequence[Finding], resource: str) -> str:
-    """Return the alternative to a release of the writes, if a running standby has logged an error. Otherwise ""."""
-    for finding in findings:
-        errors = [item for item in finding.evidence if item.source == JOURNAL]
-        if finding.code == STANDBY_UNFIT and finding.place == resource and errors:
-            quote = excerpt(errors[0].text, _MAX_QUOTE)
-            return f'If you can repair a standby now, do that instead. {errors[0].node} has logged "{quote}".'
-    return ""
+    return (*general, release)
 
 
 def _list_correction(context: DiagnosisContext, primary: StoredData) -> Remedy | None:
@@ -503,6 +502,20 @@ def _unsafe_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[
             )
 
 
+def _uncompared_returns(context: DiagnosisContext, view: PacemakerView) -> Iterator[Finding]:
+    for resource, node, name in uncompared_members(context, view):
+        yield Finding(
+            Severity.WARNING,
+            RETURN_UNSAFE,
+            f"{node} is offline, and no member of {resource.name} is known to have run since before it left.",
+            node=node,
+            why="If the members were started without it, it may have writes that they lack. Its return would lose "
+            "those, or make the copies differ.",
+            remedies=(hold_fix(context, view, resource, name),),
+            basis=SEEN,
+        )
+
+
 def _holds(view: PacemakerView) -> list[Location]:
     return [location for location in view.cib.locations if location.name.startswith(HOLD_PREFIX)]
 
@@ -522,12 +535,18 @@ def _is_repaired(
     return bool(own)
 
 
+def _has_members(view: PacemakerView, hold: Location) -> bool:
+    return any(resource.has_members for resource in view.members(hold.resource))
+
+
 def _release(view: PacemakerView, hold: Location) -> Remedy:
     """A start that failed before the repair would keep the resource off the node for good."""
     release = removal_remedy(f"let {hold.resource} run on {hold.node} again", view.state, hold)
     release = replace(
         release, consequence=f"If its earlier failure on {hold.node} is not corrected, it will fail again"
     )
+    if _has_members(view, hold):  # corotui cannot read Galera's files, so only the operator knows if they are ready
+        release = replace(release, risk=Risk.NODE, consequence=_GALERA_RETURN.format(node=hold.node), decides=True)
     failures = [failure for resource in view.members(hold.resource) for failure in view.failures(resource)]
     if not any(failure.node == hold.node for failure in failures):
         return release
@@ -546,7 +565,7 @@ def _own_constraints(
         is_stopping = any(hold.node in resource.nodes for resource in view.members(hold.resource))
         awaited = "repaired" if is_online else "back and repaired"
         why = f"The constraint {hold.name} stays until {hold.node} is {awaited}."
-        if is_online and is_repaired:
+        if is_online and is_repaired and not _has_members(view, hold):
             why = f"{hold.node} is back, so the constraint {hold.name} can be removed."
         yield replace(
             hold_finding(hold.resource, hold.node, why),

@@ -11,6 +11,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.data import lost_primaries
 from corotui.diagnosis.doctor.checks.interfaces import is_lost_with_interface
+from corotui.diagnosis.doctor.checks.lost_members import uncompared_members
 from corotui.diagnosis.doctor.checks.readdressed import ADDRESS_GONE
 from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_QUORUM
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, pacemaker_view
@@ -135,7 +136,11 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
     risk = Risk.NONE
     # The doctor prepares a lost primary only once another one runs.
     has_primary = any(data.is_primary and data.state is DataState.RUNNING for data in context.stored)
-    if starts_at_boot and exposed and not (context.ring.quorate and has_primary):
+    view = pacemaker_view(context)
+    if view is not None and any(node in names for _, node, _ in uncompared_members(context, view)):
+        manual = "Do not do this until it is the next step. Its data may differ, so it must be held first."
+        risk = Risk.NODE
+    elif starts_at_boot and exposed and not (context.ring.quorate and has_primary):
         manual += " If Pacemaker finds a crashed database there, it may fence that node."
         risk = Risk.NODE
     elif starts_at_boot and _is_unheld_primary(context, names):

@@ -280,4 +280,6 @@ def _complete_start(context: DiagnosisContext, remedy: Remedy) -> Remedy:
     enable = enable_pacemaker(context, remedy.node or "") if remedy.starts_daemon else ()
     if not enable:
         return remedy
-    return replace(remedy, title=f"{remedy.title} and enable it at boot", commands=(*enable, *remedy.commands))
+    # Someone has both stopped and disabled it, and only on this node.
+    title = f"{remedy.title} and enable it at boot"
+    return replace(remedy, title=title, commands=(*enable, *remedy.commands), decides=True)

@@ -35,6 +35,7 @@ from corotui.diagnosis.doctor.checks import (
     qnetd,
     quorum,
     readdressed,
+    replication_ports,
 )
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
@@ -171,6 +172,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     # Pacemaker.
     pacemaker.pacemaker_problems,
     client_ports.closed_ports,
+    replication_ports.blocked_replication,
     client_ports.unused_addresses,
     client_ports.failed_probes,
     # Proxmox VE.

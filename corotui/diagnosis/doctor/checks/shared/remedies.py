@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Risk, RollOut, Severity
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk, RollOut, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.semantic_diff import SettingChange
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, find_own_node_id, is_older, summarise_conf_of
@@ -74,6 +74,7 @@ def start(
         action=action,
         starts_corosync=True,
         kills_corosync=bool(node.processes) and node.view.hung,
+        decides=node.unit.load == "masked",  # a mask is how an operator keeps a node out of the cluster
         manual_commands=tuple(shown),
     )
 
@@ -142,9 +143,8 @@ def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -
 
 
 def _may_be_added(remedy: Remedy) -> bool:
-    """The operator must choose a fix that changes all nodes, or that can lose data."""
-    is_dead = remedy.pacemaker_change is PacemakerChange.CONFIRM_DEAD
-    return not remedy.rolls_out and not is_dead and not remedy.rebuilds
+    """The operator must name a decision, and a fix that changes all nodes or can lose data."""
+    return not remedy.is_decision and not remedy.rolls_out and not remedy.rebuilds
 
 
 def _waits_for_quorum(remedy: Remedy) -> bool:
