@@ -1,4 +1,4 @@
-"""The commands that cluster.toml can contain. None of them runs before the user has approved its text."""
+"""The commands that a cluster directory can contain. None of them runs before the user has approved its text."""
 
 from __future__ import annotations
 
@@ -18,25 +18,33 @@ HOW_TO_APPROVE = "Run `corotui status --approve-commands`, which shows each new 
 
 
 class CommandKind(StrEnum):
-    """The keys of a [[service]] table whose value is run."""
+    """The keys of a [[service]] table whose value is run, and the options of a reboot, which its journal keeps."""
 
     CHECK = "check"
     READY = "ready"
     PROBE = "probe_command"
     REBUILD = "rebuild"
+    REBOOT_RUN = "--run"
+    REBOOT_CHECK = "--check"
 
 
+_SERVICE_KEYS = (CommandKind.CHECK, CommandKind.READY, CommandKind.PROBE, CommandKind.REBUILD)
+_REBOOT = "the interrupted reboot"
 _NOUNS = {
     CommandKind.CHECK: "check",
     CommandKind.READY: "readiness command",
     CommandKind.PROBE: "probe command",
     CommandKind.REBUILD: "rebuild command",
+    CommandKind.REBOOT_RUN: "--run command",
+    CommandKind.REBOOT_CHECK: "--check command",
 }
 _USES = {
     CommandKind.CHECK: "as root on its node, whenever corotui checks the cluster",
     CommandKind.READY: "as root on each node that is about to take over",
     CommandKind.PROBE: "as you on this machine, during changes and in `doctor --run-agents`",
     CommandKind.REBUILD: "as root on a node that needs a new copy of the data",
+    CommandKind.REBOOT_RUN: "as root on each remaining node, if you recover the reboot",
+    CommandKind.REBOOT_CHECK: "as root on all nodes, if you recover the reboot",
 }
 _UNTIL_APPROVED = {
     CommandKind.READY: "A change that moves the service is refused until you approve it.",
@@ -47,7 +55,7 @@ _UNTIL_APPROVED = {
 
 @dataclass(frozen=True, slots=True)
 class OperatorCommand:
-    """One command of one service."""
+    """One command of one service, or of a reboot."""
 
     service: str
     kind: CommandKind
@@ -77,9 +85,15 @@ def in_sentence(text: str) -> str:
 def commands_in(services: Iterable[ServiceChecks]) -> Iterator[OperatorCommand]:
     """Yield all commands of these services."""
     for service in services:
-        for kind in CommandKind:
+        for kind in _SERVICE_KEYS:
             if text := getattr(service, kind.value):
                 yield OperatorCommand(service.name, kind, text)
+
+
+def commands_of_reboot(run: str, check: str) -> tuple[OperatorCommand, ...]:
+    """Return the commands that the journal keeps for the recovery of a reboot. Either text may be ""."""
+    texts = {CommandKind.REBOOT_RUN: run, CommandKind.REBOOT_CHECK: check}
+    return tuple(OperatorCommand(_REBOOT, kind, text) for kind, text in texts.items() if text)
 
 
 def commands_of_probe(probe: ClientProbe | None) -> tuple[OperatorCommand, ...]:

@@ -1,4 +1,4 @@
-"""Finds the commands of cluster.toml that still need approval, and records it. Both interfaces use this."""
+"""Finds the commands of a cluster directory that still need approval, and records it. Both interfaces use this."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import outgoing_text
 from corotui.directory import approvals
 from corotui.directory.directory import Directory
+from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.errors import RefusedError, UsageError
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.workflow.operations import Operations
@@ -34,6 +35,15 @@ class RunsCommands(Protocol):
         """The commands, with the texts that would run."""
 
 
+@runtime_checkable
+class KeepsCommands(Protocol):
+    """The plan of a kind of change whose journal has commands."""
+
+    @property
+    def stored_commands(self) -> Sequence[OperatorCommand]:
+        """The commands that a recovery takes from the journal."""
+
+
 def require_shown_whole(command: OperatorCommand) -> None:
     """Raise UsageError unless a command is shown exactly as it runs. A hidden part cannot be approved."""
     if outgoing_text(command.text) != command.text:
@@ -47,7 +57,7 @@ def require_shown_whole(command: OperatorCommand) -> None:
 def refuse_unapproved(commands: Sequence[OperatorCommand]) -> RefusedError:
     names = format_list([f"the {command.name}" for command in commands], most=6)
     return RefusedError(
-        f"The plan would run {names} from cluster.toml, which you have not approved.",
+        f"The plan would run {names}, which you have not approved.",
         next_step=f"{HOW_TO_APPROVE} No flag of a change approves or skips a command.",
         codes=(COMMAND_NOT_APPROVED,),
     )
@@ -74,6 +84,9 @@ class CommandApprovals(Operations):
                 yield OperatorCommand(service, CommandKind.READY, text)
         if isinstance(plan, RunsCommands):
             yield from plan.operator_commands
+        # A journal is copied with its directory. A takeover has a warning of its own, and no command of this directory.
+        if isinstance(plan, RecoveryPlan) and plan.takeover is None and isinstance(plan.rest, KeepsCommands):
+            yield from plan.rest.stored_commands
 
     def approve(self, command: OperatorCommand) -> None:
         """Approve the text that the operator has seen, whatever cluster.toml has by now. Raises CorotuiError."""

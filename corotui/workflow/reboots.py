@@ -17,7 +17,9 @@ from corotui.changes.reboot.result import describe_leftovers
 from corotui.classes import dataclass
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Cluster
+from corotui.cluster.operator_commands import OperatorCommand, commands_of_reboot
 from corotui.cluster.short_names import full_name
+from corotui.directory import approvals
 from corotui.directory.directory import Directory
 from corotui.engine.approve.admission import refuse_unfinished
 from corotui.engine.approve.approval import Approved
@@ -28,6 +30,7 @@ from corotui.engine.cycle.run import NodeAccess
 from corotui.engine.kind import CheckedRecord, Interrupted, Leftovers, PlanRecovery
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.situation import Situation, take_situation
+from corotui.engine.record.journal import Journal
 from corotui.engine.record.report_file import replacement_warnings
 from corotui.engine.requests import PlanOptions
 from corotui.engine.site import Site
@@ -101,10 +104,28 @@ class Reboots(Operations):
     async def execute(self, approved: Approved[RebootPlan]) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
         plan = approved.plan
+        self._keep_approval(plan)
         async with self.store.busy("rebooting the nodes"):
             access = await node_access(self.shells)
             work = execute_reboot(approved, self._site(access), access, partial(self.plan, plan.request))
             return await self.rollout.track(plan.title, work, steps=plan.steps)
+
+    def _keep_approval(self, plan: RebootPlan) -> None:
+        """The operator has entered or accepted these commands, so their own recovery needs no further approval."""
+        for command in plan.stored_commands:
+            with suppress(CorotuiError):  # the recovery would then prompt for it
+                approvals.approve(self.directory.path, command.service, command.text, command.kind)
+
+    def unapproved_commands(self) -> list[OperatorCommand]:
+        """Return the commands in the journal that the recovery of a reboot must not run yet."""
+        if not (self.directory.state_dir / "state.db").exists():
+            return []
+        commands: list[OperatorCommand] = []
+        with Journal(self.directory) as journal:
+            for run in journal.unfinished_runs():
+                if record := read_reboot(run.plan):
+                    commands += commands_of_reboot(record.request.command, record.request.check)
+        return approvals.unapproved(self.directory.path, commands)
 
     async def plan_recovery(self, change: Interrupted[RebootRecord], *, undo: bool) -> RecoveryPlan:
         """Return the plan that continues or ends an interrupted reboot."""
@@ -120,6 +141,7 @@ class Reboots(Operations):
     async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:
         plan = approved.plan.rest
         assert isinstance(plan, RebootPlan)
+        self._keep_approval(plan)
         access = await node_access(self.shells)
         resume = partial(resume_reboot, approved.plan, access)
         work = run_change(approved, plan_again, self._site(access), resume, reason="recovery", nodes=plan.reachable)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -198,6 +199,18 @@ def test_takeover_does_not_drop_a_readiness_command_silently(start: Start) -> No
     with driver.workstation.colleague():
         assert "readiness-missing" in driver.refusal_codes("recover")
         driver.run("recover", "--yes", "--allow-pacemaker", "--allow-finding", "readiness-missing")
+
+
+def test_reboot_in_the_journal_of_another_user_runs_no_command_before_its_approval(start: Start) -> None:
+    driver = start("promotable")
+    driver.at("killed", step="stop", state="done")
+    driver.accept("reboot node3 node2 --run update", code=KILLED)
+    shutil.rmtree(driver.workstation.directory.with_suffix(".state"))
+    driver.accept("recover", code=4)
+    assert "--approve-commands" in driver.last.last_message
+    driver.workstation.run("status", "--approve-commands", "--yes")
+    assert "    update" in driver.last.messages
+    driver.accept("recover")
 
 
 def test_takeover_keeps_its_root_command_in_view_and_its_true_start(start: Start, tmp_path) -> None:

@@ -33,11 +33,14 @@ REBUILD = Remedy("rebuild", "node1", ("sh",), rebuilds="db", rebuild_text=TEXT)
 PLAN = FixPlan((Finding(Severity.ERROR, "data-diverged", "x", remedies=(REBUILD,), basis=SEEN),))
 
 
-@pytest.mark.parametrize("kind", CommandKind)
+KEYS = {"check", "ready", "probe_command", "rebuild"}
+
+
+@pytest.mark.parametrize("kind", sorted(map(CommandKind, KEYS)))
 def test_approval_of_one_key_approves_no_other_key_with_the_same_text(tmp_path, kind: CommandKind) -> None:
     approvals.approve(tmp_path, "db", "same", kind)
     pending = approvals.unapproved(tmp_path, commands_in([SERVICE]))
-    assert {command.kind for command in pending} == set(CommandKind) - {kind}
+    assert {command.kind for command in pending} == KEYS - {kind}
 
 
 def test_approval_in_the_format_of_0_6_0_stays_valid(tmp_path, monkeypatch) -> None:

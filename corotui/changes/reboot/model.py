@@ -8,7 +8,7 @@ from enum import StrEnum
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED, encode
 from corotui.cluster.model import ClientProbe
-from corotui.cluster.operator_commands import OperatorCommand, commands_of_probe
+from corotui.cluster.operator_commands import OperatorCommand, commands_of_probe, commands_of_reboot
 from corotui.cluster.phrasing import FEW_NAMES, format_count, format_list
 from corotui.engine.approve.approval import Fingerprint, gate_json, refusals_of
 from corotui.engine.approve.refusal import Refusal
@@ -100,6 +100,11 @@ class RebootPlan:
     def operator_commands(self) -> tuple[OperatorCommand, ...]:
         """The commands of cluster.toml that the plan runs, apart from the readiness commands."""
         return () if self.is_empty else commands_of_probe(self.request.probe)
+
+    @property
+    def stored_commands(self) -> tuple[OperatorCommand, ...]:
+        """The commands that the journal keeps for a recovery."""
+        return commands_of_reboot(self.request.command, self.request.check)
 
     @property
     def refusals(self) -> tuple[Refusal, ...]:

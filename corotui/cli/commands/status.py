@@ -46,7 +46,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
 async def _approve_commands(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
     from corotui.cli.command_approval import approve_commands  # the logins of a plain `status` must not wait for it
 
-    pending = workflow.approvals.pending()
+    pending = [*workflow.approvals.pending(), *workflow.reboots.unapproved_commands()]
     if not pending:
         out.info("No command needs approval.")
     await approve_commands(workflow.approvals, pending, out, yes=args.yes)
