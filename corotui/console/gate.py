@@ -20,7 +20,6 @@ from corotui.console.session import Session
 from corotui.engine.approve.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import PlanChangedError
-from corotui.workflow.command_approvals import require_shown_whole
 
 _NOTHING_TO_DO = "There is nothing to do."
 
@@ -96,6 +95,8 @@ def confirm_plan(
 
 def _approve_commands(console: Session, commands: Sequence[OperatorCommand], then: Callable[[], None]) -> None:
     """Prompt for the commands of cluster.toml that a plan runs, and call `then` if the operator approves them."""
+    from corotui.workflow.command_approvals import require_shown_whole  # the console opens sooner without it
+
     for command in commands:
         require_shown_whole(command)
 

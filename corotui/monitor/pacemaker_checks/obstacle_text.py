@@ -332,15 +332,18 @@ def _bootstrap_remedies(view: PacemakerView, resource: Resource, awaited: Sequen
     """Yield the step that lets the instance start, if only one online node is awaited, and then the general one."""
     names = format_list(awaited, most=4)
     absent = [node for node in awaited if node not in view.state.online_names]
+    specific: list[Remedy] = []
     for node in view.candidates(resource):
         if [node.name] == list(awaited) and not absent:
-            yield from obstacle_remedies(view, resource, start_obstacles(view, resource, node)[:1])[:1]
+            specific += obstacle_remedies(view, resource, start_obstacles(view, resource, node)[:1])[:1]
+    yield from specific
     title = f"bring {format_list(absent, most=4)} back" if absent else f"let {resource.name} start on {names}"
     manual = (
         f"The agent starts no member before it has compared all of them, because {names} may have newer data. "
         "If that is impossible, `corotui man no-quorum` shows how to start Galera without a member."
     )
-    yield Remedy(title, privileged=False, manual=manual)
+    # It restates the specific step, so it must not be listed before that as a repair.
+    yield Remedy(title, privileged=False, manual=manual, decides=any(step.is_decision for step in specific))
 
 
 def _goal(resource: Resource, kind: ObstacleKind) -> str:
