@@ -85,8 +85,10 @@ class CommandApprovals(Operations):
         if isinstance(plan, RunsCommands):
             yield from plan.operator_commands
         # A journal is copied with its directory. A takeover has a warning of its own, and no command of this directory.
-        if isinstance(plan, RecoveryPlan) and plan.takeover is None and isinstance(plan.rest, KeepsCommands):
-            yield from plan.rest.stored_commands
+        if isinstance(plan, RecoveryPlan) and plan.takeover is None:
+            rest: object = plan.rest
+            if isinstance(rest, KeepsCommands):
+                yield from rest.stored_commands
 
     def approve(self, command: OperatorCommand) -> None:
         """Approve the text that the operator has seen, whatever cluster.toml has by now. Raises CorotuiError."""
