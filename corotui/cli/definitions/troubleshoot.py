@@ -36,7 +36,8 @@ large packets were lost between two nodes, the doctor sends four more to a close
 problems that leave no trace in the logs, such as dropped large packets.
 
 --fix next takes the next step, verifies it, and continues until the cluster is healthy or a step needs you.
-With --yes, it takes one step only.
+With --yes, it takes one step only. It takes only repairs. A decision, such as ending a standby or maintenance mode, or
+giving up synchronous replication, needs --fix CODE.
 --fix CODE fixes the findings with that code and then diagnoses again. It also fixes other errors on the same nodes,
 because a node cannot rejoin until all of them are fixed. A fix needs a cluster directory. If you gave a host,
 corotui offers to save the cluster as one.
@@ -48,7 +49,7 @@ is 0 regardless of the findings. TIME is {TIME_FORMS}.
 
 --run-agents also checks whether the resources that Pacemaker does not monitor are still running, for example in
 maintenance mode. It runs the monitor action of their agents, and some agents, such as SAPInstance, change the node.
-It also runs each `probe_command` of cluster.toml. A service's `probe` is tried without this flag too.
+It also runs each approved `probe_command` of cluster.toml. A service's `probe` is tried without this flag too.
 
 --from FILE diagnoses without contacting any node. Pass any files, directories and archives, or - for standard input:
 logs, status output, a CIB, corosync.conf, a ticket that mixes them, or a report from `corotui report`.

@@ -11,7 +11,13 @@ from corotui.cluster.phrasing import format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
 from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
 from corotui.monitor.pacemaker_checks.loops import FailureLoop, loop_of
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, attribute_source, start_obstacles
+from corotui.monitor.pacemaker_checks.obstacles import (
+    DELIBERATE,
+    Obstacle,
+    ObstacleKind,
+    attribute_source,
+    start_obstacles,
+)
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import PING_AGENTS
@@ -157,9 +163,12 @@ def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequen
 def obstacle_remedies(view: PacemakerView, resource: Resource, obstacles: Sequence[Obstacle]) -> tuple[Remedy, ...]:
     """Return the remedies for the obstacles. Each of them is enough to give the resource a node."""
     remedies = (remedy for obstacle in obstacles for remedy in _remedies(view, resource, obstacle, obstacles))
-    # The end of a ban brings the service back on another node at once, which is more urgent than any repair.
-    ordered = sorted(dict.fromkeys(remedies), key=lambda item: item.pacemaker_change is not PacemakerChange.CLEAR_BANS)
-    return tuple(ordered[:3])
+    distinct = list(dict.fromkeys(remedies))
+    repairs = [remedy for remedy in distinct if not remedy.is_decision]
+    # The end of a ban brings the service back on another node immediately, so it is the first of the decisions.
+    decisions = [remedy for remedy in distinct if remedy.is_decision]
+    decisions.sort(key=lambda item: item.pacemaker_change is not PacemakerChange.CLEAR_BANS)
+    return tuple([*repairs[: 2 if decisions else 3], *decisions][:3])
 
 
 def failure_remedy(view: PacemakerView, resource: Resource, *, may_fail_again: bool) -> Remedy:
@@ -248,7 +257,7 @@ def _management_remedy(view: PacemakerView, resource: Resource, obstacle: Obstac
             f"`{show}` on {node} shows the setting, which may be under a rule."
         )
     if not any(failure.task == PROBE for failure in view.present_failures(resource)):
-        return Remedy(title, manual=f"When the maintenance is finished, {step}")
+        return Remedy(title, manual=f"When the maintenance is finished, {step}", decides=True)
     manual = (
         f"{correction(view, resource).steps} Then run `{command('corotui', 'cleanup', resource.name)}`. "
         f"If {resource.name} does not fail again, {step} "
@@ -307,7 +316,7 @@ def _remedies(
             )
             yield Remedy(f"bring {names} back", privileged=False, manual=manual)
         case kind if kind in _ADVICE and kind is obstacles[0].kind:
-            yield Remedy(_goal(resource, kind), manual=_ADVICE[kind])
+            yield Remedy(_goal(resource, kind), manual=_ADVICE[kind], decides=kind in DELIBERATE)
 
 
 def _unreachable_target(view: PacemakerView, obstacle: Obstacle) -> str:
@@ -323,15 +332,18 @@ def _bootstrap_remedies(view: PacemakerView, resource: Resource, awaited: Sequen
     """Yield the step that lets the instance start, if only one online node is awaited, and then the general one."""
     names = format_list(awaited, most=4)
     absent = [node for node in awaited if node not in view.state.online_names]
+    specific: list[Remedy] = []
     for node in view.candidates(resource):
         if [node.name] == list(awaited) and not absent:
-            yield from obstacle_remedies(view, resource, start_obstacles(view, resource, node)[:1])[:1]
+            specific += obstacle_remedies(view, resource, start_obstacles(view, resource, node)[:1])[:1]
+    yield from specific
     title = f"bring {format_list(absent, most=4)} back" if absent else f"let {resource.name} start on {names}"
     manual = (
         f"The agent starts no member before it has compared all of them, because {names} may have newer data. "
         "If that is impossible, `corotui man no-quorum` shows how to start Galera without a member."
     )
-    yield Remedy(title, privileged=False, manual=manual)
+    # It restates the specific step, so it must not be listed before that as a repair.
+    yield Remedy(title, privileged=False, manual=manual, decides=any(step.is_decision for step in specific))
 
 
 def _goal(resource: Resource, kind: ObstacleKind) -> str:
