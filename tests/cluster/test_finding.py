@@ -82,7 +82,9 @@ def test_finding_json_contains_all_fields() -> None:
     effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()
     assert (effect["role"], effect["caused_by"]) == ("effect", {"code": "daemon-stopped", "node": "c", "place": ""})
     in_commands = {"manual_commands", "starts_device", "pacemaker_nodes", "cleans_up", "rebuilds"}
-    assert set(document["remedies"][0]) == set(Remedy.__dataclass_fields__) - in_commands - {
+    in_kind = {"decides", "suspends"}
+    assert set(document["remedies"][0]) == {"kind"} | set(Remedy.__dataclass_fields__) - in_commands - in_kind - {
+        "rebuild_text",
         "undo",
         "withheld",
         "backup_advice",
