@@ -20,7 +20,6 @@ from corotui.cli.session import attempt_work
 from corotui.cluster.finding import Finding, Remedy, in_brief, without_own_commands
 from corotui.diagnosis.doctor.checks.shared.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
-from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError
 from corotui.workflow.fix_plan import FixPlan, beside_plan, runnable_remedies
 from corotui.workflow.workflow import Workflow
@@ -109,7 +108,7 @@ async def _run_fix(workflow: Workflow, args: argparse.Namespace, out: Output) ->
 
     with closing(Gate(workflow, args, out)) as gate:
         succeeded = await attempt_work(run(gate), out)
-    if succeeded and not _has_worked(plans[-1], outcomes[0]):
+    if succeeded and exit_code(outcomes[0]) != exit_codes.DONE:
         out.important(workflow.state.error or outcomes[0].what)
         succeeded = False
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
@@ -122,12 +121,6 @@ def _with_fix(finding: Finding, *, is_verbose: bool) -> Finding:
         undo = "" if remedy.is_guarded else remedy.undo
         remedies.append(remedy if is_verbose else replace(without_own_commands(remedy), undo=undo))
     return replace(in_brief([finding])[0], remedies=tuple(remedies))
-
-
-def _has_worked(plan: FixPlan, outcome: Outcome) -> bool:
-    """A link that was down before is the doctor's next problem, and not a failure of this fix."""
-    expects_broken_links = plan.rollout is not None and bool(plan.rollout.broken_links)
-    return exit_code(outcome) == exit_codes.DONE or (expects_broken_links and outcome.status is RolloutStatus.DONE)
 
 
 def _fixable_findings(workflow: Workflow, args: argparse.Namespace) -> tuple[Finding, ...]:

@@ -60,6 +60,6 @@ def exit_code(outcome: Outcome) -> int:
     status = outcome.status
     if status is RolloutStatus.INTERRUPTED:
         return exit_codes.INTERRUPTED
-    is_broken = outcome.ring is not None and not outcome.healthy
+    is_broken = outcome.ring is not None and not outcome.is_as_planned
     has_failed = outcome.has_failed or (is_broken and status is not RolloutStatus.FORGOTTEN)
     return exit_codes.FAILED if has_failed else exit_codes.DONE

@@ -259,6 +259,11 @@ class QuorumConfig:
         """The total votes of the nodes and the quorum device."""
         return sum(self.node_votes) + self.device_votes
 
+    @property
+    def may_fail_without_device(self) -> int:
+        """Like `may_fail`, while the quorum device does not vote. two_node counts as the majority rule."""
+        return _may_fail(self.node_votes, 0, self.votes // 2 + 1 if self.two_node else self.quorum)
+
 
 def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfig | None:
     """Return the quorum settings, or None without votequorum, in which case every partition is quorate.

@@ -73,6 +73,13 @@ class Outcome:
         """True if the change has verified corosync. `cluster_health` also covers the services."""
         return self.ring is not None and self.ring.healthy
 
+    @property
+    def is_as_planned(self) -> bool:
+        """True if corosync is healthy, or if the change has worked without links that were down before."""
+        expected = None if self.ring is None else self.ring.expected
+        lacks_links = expected is not None and bool(expected.broken_links)
+        return self.healthy or (lacks_links and self.status is RolloutStatus.DONE)
+
     def to_json(self) -> dict[str, object]:
         down = [outage for outage in self.outages if outage.until is None and not outage.writes_hung]
         return {

@@ -95,8 +95,9 @@ class FenceDevices(Operations):
     def check_takeover(self, record: FencingRecord) -> CheckedRecord:
         if not record.edits or (record.inverse is None and len(record.edits) > 1):
             raise ValueError("the edits are neither an addition nor a removal")
-        if record.edits[1:] not in ((), (FenceEdit(enables=True),)):  # the plan calls that step "Enable fencing"
-            raise ValueError("the second edit does more than enable fencing")
+        for edit in record.edits[1:]:  # the plan of a recovery describes only these two
+            if edit not in (FenceEdit(enables=True), FenceEdit(ends_standby=edit.ends_standby)):
+                raise ValueError("a later edit does more than enable fencing or end a standby")
         restores_parameters = record.inverse is not None and bool(record.inverse.writes)
         return CheckedRecord(record.to_json(), request=record, has_hidden_values=restores_parameters)
 

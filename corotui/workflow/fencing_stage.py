@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from corotui.monitor.overview.model import unfenceable_nodes
+from corotui.stack.pacemaker.fencing import fenceable_newcomers
 from corotui.stack.power.matrix import PowerReason
 from corotui.workflow.state import WorkflowState
 
@@ -66,6 +67,13 @@ def lacks_a_device(state: WorkflowState) -> bool:
     """True if the last check of the devices has found a node that none of them covers."""
     problems = () if state.power is None else state.power.matrix.problems
     return any(problem.reason is PowerReason.NO_DEVICE for problem in problems)
+
+
+def nodes_to_admit(state: WorkflowState) -> tuple[str, ...]:
+    """Return the new nodes that are still in standby, although they can be fenced by now."""
+    if state.ring is None or state.ring.cib is None:
+        return ()
+    return fenceable_newcomers(state.ring.cib, state.ring.pacemaker)
 
 
 def last_fencings(state: WorkflowState) -> dict[str, LastTest]:

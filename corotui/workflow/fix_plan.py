@@ -147,6 +147,13 @@ def with_protection(plan: FixPlan, protection: MergeProtection) -> FixPlan:
     )
 
 
+def without_fixed_errors(start: Plan, findings: Sequence[Finding]) -> Plan:
+    """Return the start without the refusals for errors that are fixed before it. It is planned again after that."""
+    fixed = {finding.code for finding in findings if any(remedy.commands for remedy in finding.chosen_remedies)}
+    checks = tuple(check for check in start.failed_checks if not (check.is_diagnosed and check.code in fixed))
+    return replace(start, failed_checks=checks)
+
+
 def installation_plan(state: WorkflowState, observed: Fingerprint, build: Sequence[str] = ()) -> FixPlan:
     """Return the plan that installs the missing packages. `build` describes the work on the build nodes.
 

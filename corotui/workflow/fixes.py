@@ -85,6 +85,7 @@ from corotui.workflow.fix_plan import (
     service_request,
     stop_commands,
     with_protection,
+    without_fixed_errors,
 )
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
@@ -248,7 +249,7 @@ class Fixes(Operations):
             start = None
             running = [name for name, snapshot in snapshots.items() if snapshot.running]
             if request := service_request(remedies, running):
-                start = await self.rollout.plan_request(request)
+                start = without_fixed_errors(await self.rollout.plan_request(request), findings)
                 summary += (*start.summary, *start.warnings, *leftover_warnings(self.state.doctor or (), remedies))
             rollout = None
             if any(remedy.rolls_out for remedy in runnable_remedies(findings)):

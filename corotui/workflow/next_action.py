@@ -11,8 +11,8 @@ from corotui.classes import dataclass
 from corotui.cluster.destination import is_named_by_address
 from corotui.cluster.finding import NOT_ROOT, SETUP_OBSTACLES, Finding
 from corotui.cluster.model import InstallMethod
-from corotui.cluster.phrasing import format_count
-from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, lacks_a_device
+from corotui.cluster.phrasing import format_count, format_list
+from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, lacks_a_device, nodes_to_admit
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import PREPARATION_STEPS, link_warnings, open_step_before, step_status
@@ -39,6 +39,7 @@ class NextActionKind(StrEnum):
     ADD_DEVICES = "add-devices"
     CHANGE_DEVICES = "change-devices"
     CHECK_DEVICES = "check-devices"
+    END_STANDBY = "end-standby"  # of new nodes that can be fenced by now
     TEST_FENCING = "test-fencing"
     NEXT = "next"
 
@@ -222,6 +223,7 @@ _FENCING_ACTIONS = {
     FencingStage.UNPROVEN: NextAction("Test the fencing", NextActionKind.TEST_FENCING),
     FencingStage.PROVEN: _CONTINUE,
 }
+_WORKING = (FencingStage.UNTESTABLE, FencingStage.UNPROVEN, FencingStage.PROVEN)
 
 
 def _fencing(state: WorkflowState) -> NextAction:
@@ -230,6 +232,8 @@ def _fencing(state: WorkflowState) -> NextAction:
     stage = fencing_stage(state)
     if stage is FencingStage.DISABLED and not fence_devices(state):
         return _ADD_DEVICES
+    if stage in _WORKING and (waiting := nodes_to_admit(state)):
+        return NextAction(f"End the standby of {format_list(waiting, most=3)}", NextActionKind.END_STANDBY)
     if stage is FencingStage.FAILING and lacks_a_device(state):  # as after an addition; another check cannot help
         return _ADD_DEVICES
     return _FENCING_ACTIONS[stage]

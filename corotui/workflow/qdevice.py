@@ -9,8 +9,10 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.changes.config.directory_files import raise_if_directory_changed
+from corotui.changes.config.execute.daemons import is_as_planned
 from corotui.changes.config.execute.device_vote import query_device
 from corotui.changes.config.execute.files import delete_abandoned_files
+from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import device_host
 from corotui.changes.quorum_device import execute
@@ -22,9 +24,11 @@ from corotui.changes.quorum_device.plan import (
     DeviceConf,
     QdevicePlan,
     QnetdHost,
+    algorithm_needed,
     choose_algorithm,
     cluster_addresses,
     count_votes,
+    describe_lower_tolerance,
     describe_quorum,
     kept_algorithm,
     only_device_differs,
@@ -37,7 +41,7 @@ from corotui.changes.quorum_device.plan import (
     with_device,
     without_device,
 )
-from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
+from corotui.changes.quorum_device.request import DeviceRequest
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.model import Node
@@ -57,6 +61,7 @@ from corotui.engine.record.steps import JournaledRun
 from corotui.engine.requests import ConfRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
+from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import describe_votes
 from corotui.monitor.query import query_ring
@@ -115,7 +120,7 @@ class Qdevice(Operations):
             if request.host is None:
                 return await self._plan_removing()
             async with self.shells.host(request.host) as qnetd:
-                plan, _ = await self._plan_adding(request.host, qnetd, request.algorithm)
+                plan, _ = await self._plan_adding(request.host, qnetd, request)
                 return plan
 
     async def execute(self, approved: Approved[QdevicePlan]) -> Outcome:
@@ -192,8 +197,8 @@ class Qdevice(Operations):
                     await execute.end_certificates(run.shells, "remove")
                     # After a failed `qdevice add`, the rollout above has had nothing to do, and has deleted nothing.
                     (await on_nodes(run.shells, delete_abandoned_files)).raise_all()
-                ring = await query_ring(run.shells, self.expected_ring)
-        if not ring.healthy:
+                ring = await query_ring(run.shells, self._planned_ring(plan))
+        if not is_as_planned(ring, self._planned_ring(plan)):
             raise WorkError(
                 "Removed the quorum device, but the cluster is not healthy.",
                 changed="",
@@ -253,7 +258,7 @@ class Qdevice(Operations):
         await self._roll_out_approved(approved)
         async with self._locked_progress(_ADDING):
             await execute.start_device(run)
-            ring = await execute.wait_for_vote(run, self.expected_ring, plan.cluster_name)
+            ring = await execute.wait_for_vote(run, self._planned_ring(plan), plan.cluster_name)
             await execute.end_certificates(run.shells, "settle")
         return ring
 
@@ -333,9 +338,8 @@ class Qdevice(Operations):
             finally:
                 await self.shells.update_record()  # the locks were released for the rollout
 
-    async def _plan_adding(
-        self, host: Node, qnetd: Shell, algorithm: Algorithm | None
-    ) -> tuple[QdevicePlan, QnetdHost]:
+    async def _plan_adding(self, host: Node, qnetd: Shell, request: DeviceRequest) -> tuple[QdevicePlan, QnetdHost]:
+        algorithm = request.algorithm
         snapshot = await self._take_snapshot()
         found = await query_host(qnetd, snapshot.cluster_name)
         raise_if_host_refused(found, self.state.facts, snapshot.cluster_name)
@@ -357,7 +361,12 @@ class Qdevice(Operations):
         if present:
             chosen, reason = kept_algorithm(snapshot.conf, algorithm) or (chosen, reason)
         new = with_device(snapshot.conf, host.host, chosen) if not present else DeviceConf(snapshot.conf)
-        plan, _, after = self._plan("add", host.host, snapshot, new)
+        plan, before, after = self._plan("add", host.host, snapshot, new)
+        if warning := describe_lower_tolerance(before, after):
+            # An algorithm in corosync.conf is the operator's choice too.
+            if algorithm is None and not present and not request.is_resumed:
+                raise algorithm_needed(chosen, before, after)
+            plan = replace(plan, notes=(warning, *plan.notes))
         plan = replace(
             plan,
             algorithm=chosen.value,
@@ -367,7 +376,7 @@ class Qdevice(Operations):
             and all(report.votes and report.enabled and not report.outdated_settings for report in snapshot.reports),
             replaces=bool(device_host(snapshot.running_conf)),
         )
-        plan = replace(plan, steps=tuple(steps_to_add(found, plan, after)), request=DeviceRequest(host, algorithm))
+        plan = replace(plan, steps=tuple(steps_to_add(found, plan, after)), request=request)
         return await self._with_rollout(plan, snapshot, _ADDING), found
 
     async def _plan_removing(self) -> QdevicePlan:
@@ -387,10 +396,16 @@ class Qdevice(Operations):
         plan = replace(plan, steps=tuple(steps_to_remove(plan, after)))
         return await self._with_rollout(plan, snapshot, _REMOVING)
 
+    def _planned_ring(self, plan: QdevicePlan) -> ExpectedRing:
+        return replace(self.expected_ring, broken_links=plan.rollout.broken_links if plan.rollout else ())
+
     async def _with_rollout(self, plan: QdevicePlan, snapshot: _Snapshot, title: str) -> QdevicePlan:
         if plan.is_done:
             return plan
         rollout = await self.rollout.plan_request(ConfRequest(plan.conf, title))
+        if rollout.broken_links:
+            note = f"The cluster lacks {format_links(rollout.broken_links)}. Run `corotui doctor` to find the cause."
+            plan = replace(plan, notes=(*plan.notes, note))
         # The new file was derived from the directory as it was at the start of planning.
         return replace(plan, rollout=replace(rollout, directory_files=snapshot.directory_files))
 

@@ -133,7 +133,7 @@ class Recovery(Operations):
         if change.action == "remove" or undo or change.undo_began:
             return DeviceRequest()
         algorithm = Algorithm(change.algorithm) if change.algorithm else None
-        return DeviceRequest(change.node(self.directory.read_cluster().ssh), algorithm)
+        return DeviceRequest(change.node(self.directory.read_cluster().ssh), algorithm, is_resumed=True)
 
     async def plan_forget(self) -> ForgetPlan:
         """Return the state that each node would be left in if the interrupted rollout were abandoned."""

@@ -15,6 +15,7 @@ from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.pacemaker_checks.two_node import missing_fencer
 from corotui.monitor.services.checks import check_services, with_checks
 from corotui.monitor.services.probes import try_services, with_attempts
 from corotui.monitor.services.query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
@@ -65,7 +66,8 @@ class StatusQuery(Operations):
                 ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))
                 ring = replace(ring, ha=await query_ha(ring, connections.shell))
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
-            ring = replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
+            notes = [*missed_change_findings(self.directory), *missing_fencer(ring)]
+            ring = replace(ring, findings=by_severity([*ring.findings, *notes]))
             return with_unfinished(ring, self.directory)
 
     async def _with_clients(self, ring: Ring, shell: OpenShell, *, has_probes: bool) -> Ring:

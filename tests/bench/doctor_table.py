@@ -43,7 +43,7 @@ from corotui.ssh.connections import Connections, OpeningShell
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
 from tests.support.fault_causes import CAUSES
-from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.cli_runner import corotui, device_algorithm
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside, members, picture
 
@@ -216,7 +216,14 @@ def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
         Directory.open(practice.directory).write_conf(conf.encode())
         form_ring(practice, conf)
         if has_device:
-            corotui("qdevice", "add", practice.directory, practice.qnetd.host, "--yes").check_returncode()
+            corotui(
+                "qdevice",
+                "add",
+                practice.directory,
+                practice.qnetd.host,
+                *device_algorithm(len(practice.nodes)),
+                "--yes",
+            ).check_returncode()
         if has_pacemaker:
             running_resources(practice, "node1", {node.name for node in practice.nodes})
         return {"fault": name, **(evaluate_case if args.cases else evaluate_fault)(name, practice, args)}

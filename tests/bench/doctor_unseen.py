@@ -45,7 +45,7 @@ from corotui import practice as practice_clusters
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.cli_runner import corotui, device_algorithm
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.ring_setup import CONF, conf_text, form_ring, inside
 
@@ -143,7 +143,9 @@ def prepare_cluster(name: str, release: str) -> PracticeCluster:
         form_ring(practice, conf)
         # If form_ring stops corosync during Pacemaker's first start, the node does not try again.
         wait_for(practice, [("nodes", "systemctl is-enabled pacemaker; systemctl start pacemaker")])
-        corotui("qdevice", "add", practice.directory, practice.qnetd.host, "--yes").check_returncode()
+        corotui(
+            "qdevice", "add", practice.directory, practice.qnetd.host, *device_algorithm(len(practice.nodes)), "--yes"
+        ).check_returncode()
         running_resources(practice, "node1", {node.name for node in practice.nodes})
     wait_for(practice, [_IS_HEALTHY])
     run_steps(practice, [_SAVE_CIB, *_FORGET])

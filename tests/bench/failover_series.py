@@ -38,7 +38,7 @@ from corotui.practice import write_client
 from corotui.practice.lifecycle import load_running
 from corotui.practice.writes import Write
 from tests.support.fault_causes import BMC_CAUSES, NEED_FENCING
-from tests.support.nodes.cli_runner import corotui
+from tests.support.nodes.cli_runner import corotui, device_algorithm
 from tests.support.nodes.failover import (
     active_faults,
     add_bmcs,
@@ -252,7 +252,12 @@ def form(nodes: int, release: str) -> practice.PracticeCluster:
     Database(cluster).wait_until_ready()
     if cluster.qnetd is not None:
         corotui(
-            "qdevice", "add", cluster.directory, f"{cluster.qnetd.user}@{cluster.qnetd.host}", "--yes"
+            "qdevice",
+            "add",
+            cluster.directory,
+            f"{cluster.qnetd.user}@{cluster.qnetd.host}",
+            *device_algorithm(len(cluster.nodes)),
+            "--yes",
         ).check_returncode()
     add_bmcs(cluster)
     return cluster

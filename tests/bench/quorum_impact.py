@@ -21,7 +21,7 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import corotui, directory, printed_plan
+from tests.support.nodes.cli_runner import corotui, device_algorithm, directory, printed_plan
 from tests.support.nodes.package_repository import offer_packages
 from tests.support.nodes.quorum_watch import QuorumWatch
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
@@ -90,7 +90,9 @@ def _upgrade(target: Target) -> Commands:
 
 def _qdevice_add(target: Target) -> Commands:
     assert target.cluster.qnetd is not None
-    return target.corotui("qdevice", "add", target.cluster.qnetd.host, target.directory)
+    return target.corotui(
+        "qdevice", "add", target.cluster.qnetd.host, target.directory, *device_algorithm(len(target.cluster.nodes))
+    )
 
 
 OPERATIONS: dict[str, Callable[[Target], Commands]] = {

@@ -18,7 +18,7 @@ from xml.etree import ElementTree as ET
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import corotui, directory, document, wait_until_healthy
+from tests.support.nodes.cli_runner import corotui, device_algorithm, directory, document, wait_until_healthy
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import lighten
 from tests.support.nodes.ring_setup import inside
@@ -154,7 +154,15 @@ def measure(kind: str) -> None:
             if kind == "unfenceable":
                 inside(cluster, "node1", BREAK + "crm_resource --wait")
             if cluster.qnetd is not None:
-                corotui("qdevice", "add", cluster.qnetd.host, path, "--yes", timeout=900).check_returncode()
+                corotui(
+                    "qdevice",
+                    "add",
+                    cluster.qnetd.host,
+                    path,
+                    *device_algorithm(len(cluster.nodes)),
+                    "--yes",
+                    timeout=900,
+                ).check_returncode()
             first = corotui("review", path, "--json")
             review = document(first)
             codes = [finding["code"] for finding in review["findings"]]

@@ -18,7 +18,7 @@ from corotui.engine.observe.history_check import History, newly_fenced
 from corotui.engine.predict import prediction
 from corotui.engine.predict.expectation import Expectation, Placement, placement_differences
 from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
-from corotui.engine.predict.prediction import Prediction, Predictor, outdated_parameters
+from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.predict.resets import ChangeContext
 from corotui.engine.predict.stages import Stage, stages_of
 from corotui.engine.requests import StartOrder
@@ -177,19 +177,6 @@ def test_simulated_fencing_of_every_node_cannot_be_overridden(fenced: tuple[str,
     predictor = Predictor(Impact(restarted=NAMES), ChangeContext({}, NAMES, Version(3, 1, 9)), {})
     impact = predictor.impact_with(Prediction(tuple(Action(ActionKind.FENCE, "", name) for name in fenced)))
     assert any(refusal.override is None for refusal in impact_refusals(impact)) is resets_all
-
-
-@pytest.mark.parametrize(("node", "count"), [("node1", 1), ("node", 0), ("node3", 0)])
-def test_removal_warns_about_resource_parameters_that_list_the_node(node: str, count: int) -> None:
-    cib = CibCopy(b"""<cib><configuration><nodes><node uname="node1"/><node uname="node3"/></nodes><resources>
-      <clone><primitive id="pgsql" class="ocf"><instance_attributes>
-        <nvpair name="node_list" value="node1 node2"/>
-      </instance_attributes></primitive></clone>
-      <primitive id="power" class="stonith" type="fence_ipmilan"><instance_attributes>
-        <nvpair name="pcmk_host_list" value="node1,node3"/>
-      </instance_attributes></primitive>
-    </resources></configuration></cib>""")
-    assert len(outdated_parameters(cib, [node])) == count
 
 
 async def test_unfencing_in_maintenance_mode_restarts_no_resource(monkeypatch: pytest.MonkeyPatch) -> None:

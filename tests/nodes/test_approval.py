@@ -88,7 +88,7 @@ COMMANDS = {
     "stop DIR node1": unchanged,
     "key rotate DIR --allow-quorum-loss": unchanged,
     "ready DIR --apply": edited,
-    "qdevice add DIR QNETD --accept-new-host-keys": unchanged,
+    "qdevice add DIR QNETD --algorithm lms --accept-new-host-keys": unchanged,
     "upgrade DIR": newer_packages,
     "start DIR": node3_stopped,
     "doctor DIR --fix daemon-stopped": node3_stopped,

@@ -35,6 +35,7 @@ from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 
 pytestmark = pytest.mark.nodes
 
+LMS = ("--algorithm", "lms")
 DATABASE = "/etc/corosync/qdevice/net/nssdb"
 DROP_IN = "/etc/systemd/system/corosync-qdevice.service.d"
 
@@ -120,7 +121,9 @@ def test_adding_and_removing_quorum_device_keeps_quorum(three_nodes: PracticeClu
     inside(practice, "qnetd", "apt-get -q -y purge corosync-qnetd >/dev/null 2>&1; rm -rf /etc/corosync/qnetd")
 
     with quorum_watched(practice):
-        done = corotui("qdevice", "add", "--yes", "--json", host, directory)
+        refused = corotui("qdevice", "add", "--yes", "--json", host, directory)
+        assert (refused.returncode, printed_error(refused)["codes"]) == (4, ["tolerance-lowered"])
+        done = corotui("qdevice", "add", *LMS, "--yes", "--json", host, directory)
         assert done.returncode == 0, done.stderr
     assert document(done)["result"] == "done"
     plan = printed_plan(done)
@@ -178,7 +181,7 @@ def test_adding_and_removing_quorum_device_keeps_quorum(three_nodes: PracticeClu
 def test_qdevice_add_makes_ca_owned_by_root_readable_by_qnetd(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     directory, host = start(three_nodes, tmp_path)
     inside(three_nodes, "qnetd", "systemctl stop corosync-qnetd; chgrp -R root /etc/corosync/qnetd/nssdb")
-    done = corotui("qdevice", "add", "--yes", host, directory)
+    done = corotui("qdevice", "add", *LMS, "--yes", host, directory)
     assert done.returncode == 0, done.stderr
 
 
@@ -198,7 +201,7 @@ def test_quorum_device_keeps_voting_after_its_settings_or_the_cluster_name_chang
         assert set(inside(three_nodes, "node1", sample).split()) == {"5"}
         return code
 
-    assert run("qdevice", "add", host, edits={}) == 0
+    assert run("qdevice", "add", *LMS, host, edits={}) == 0
     with quorum_watched(three_nodes):
         assert run("apply", edits={"quorum.device.timeout": "2000", "quorum.device.net.tie_breaker": "2"}) == 0
     assert run("apply", "--allow-quorum-loss", edits={"totem.cluster_name": "renamed"}) == 4
@@ -211,7 +214,7 @@ def test_failed_qdevice_add_is_rolled_back(three_nodes: PracticeCluster, tmp_pat
     before = Path(directory, "corosync.conf").read_text()
 
     practice_clusters.inject("qnetd-port-closed", "qnetd", name=practice.name)
-    done = corotui("qdevice", "add", "--yes", "--json", host, directory)
+    done = corotui("qdevice", "add", *LMS, "--yes", "--json", host, directory)
     assert done.returncode == 4
     error = printed_error(done)
     assert "5403" in error["what"]
@@ -226,7 +229,7 @@ def test_failed_qdevice_add_is_rolled_back(three_nodes: PracticeCluster, tmp_pat
         " systemctl daemon-reload",
     )
     with quorum_watched(practice):
-        done = corotui("qdevice", "add", "--yes", host, directory)
+        done = corotui("qdevice", "add", *LMS, "--yes", host, directory)
         assert done.returncode == 1
     assert unfinished_change(directory) == ""
     assert_no_device(practice, 3)
@@ -241,7 +244,7 @@ def test_recover_finishes_interrupted_qdevice_add_and_qdevice_remove(
 ) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
-    kill_after("certificates", directory, "add", host)
+    kill_after("certificates", directory, "add", *LMS, host)
     assert "corotui recover --undo" in unfinished_change(directory)
     recovered = corotui("recover", "--yes", directory)
     assert recovered.returncode == 0, recovered.stderr
@@ -293,7 +296,10 @@ def test_new_member_gets_the_vote_of_the_quorum_device(three_nodes: PracticeClus
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     address = next(node.host for node in practice.nodes if node.name == "node3")
-    for words in (("qdevice", "add", "--yes", host, directory), ("member", "remove", directory, "node3", "--yes")):
+    for words in (
+        ("qdevice", "add", *LMS, "--yes", host, directory),
+        ("member", "remove", directory, "node3", "--yes"),
+    ):
         done = corotui(*words)
         assert done.returncode == 0, done.stderr
     inside(practice, "node3", PURGE)

@@ -99,6 +99,25 @@ def test_devices_are_added_changed_and_removed(driver: Driver, tmp_path: Path) -
     assert (state(driver), driver.cib.config.locations) == (([], False, set()), ())
 
 
+def test_added_node_stays_in_standby_until_its_device_is_added(driver: Driver, tmp_path: Path) -> None:
+    driver.run(*ADD, password_file(tmp_path), "--yes")
+    driver.as_colleague("crm_attribute", "--node=node3", "--name=standby", "--update=on")
+    driver.run("member", "add", "node4", "--yes")
+    assert (driver.standbys, driver.cib.config.awaiting_fencing) == (["node3", "node4"], ("node4",))
+    assert driver.refusal_codes("unstandby", "node4") == ["node-unfenceable"]
+    driver.run(*ADD[:3], "node4:ip=10.9.0.4", "--yes")
+    assert driver.standbys == ["node3"]
+
+
+def test_recovery_of_an_addition_ends_the_standby_of_a_new_node(driver: Driver, tmp_path: Path) -> None:
+    driver.run(*ADD, password_file(tmp_path), "--yes")
+    driver.run("member", "add", "node4", "--yes")
+    interrupt_after_update(driver, *ADD[:3], "node4:ip=10.9.0.4")
+    assert driver.standbys == ["node4"]
+    driver.run("recover", "--yes")
+    assert driver.standbys == []
+
+
 def test_wrong_password_shared_address_and_password_argument_change_nothing(driver: Driver, tmp_path: Path) -> None:
     assert driver.refusal_codes(*ADD, password_file(tmp_path, "wrong-horse-8")) == ["fence-credentials"]
     assert driver.refusal_codes(*ADD[:5], "node3:ip=10.9.0.2", password_file(tmp_path)) == ["fence-plug-shared"]

@@ -10,8 +10,9 @@ from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest,
 from corotui.changes.actions.target import interrupted_setback
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.engine.approve.refusal import Refusal
+from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.sample import Sample
+from corotui.stack.pacemaker.fencing import fenceable_newcomers
 from corotui.stack.pacemaker.moves import move_constraints
 from corotui.stack.pacemaker.placement import constraint_subject
 from corotui.stack.pacemaker.scenario import Scenario
@@ -42,7 +43,23 @@ def plan_standby(request: StandbyRequest, sample: Sample) -> ActionPlan:
         refusals = tuple(_refuse_failure_standby(nodes, sample))
         return ActionPlan(request, result=f"{is_in} not in standby.", failed_checks=refusals)
     step = ActionStep(CHANGE, f"End the standby of {names}.", Scenario(ends_standby=changing))
-    return ActionPlan(request, (step,), f"Ended the standby of {names}.", inverse=StandbyRequest(changing))
+    result = f"Ended the standby of {names}."
+    refusals = tuple(_refuse_unfenceable(changing, sample))
+    return ActionPlan(request, (step,), result, inverse=StandbyRequest(changing), failed_checks=refusals)
+
+
+def _refuse_unfenceable(nodes: Sequence[str], sample: Sample) -> Iterator[Refusal]:
+    """Refuse to end the standby of a new node before its reason is gone."""
+    cib = sample.cib.config
+    ready = fenceable_newcomers(cib, sample.state)
+    if waiting := [node for node in nodes if node in cib.awaiting_fencing and node not in ready]:
+        yield Refusal(
+            "node-unfenceable",
+            f"No device can fence {format_list(waiting, most=MAX_NAMES)} yet. If such a node fails, Pacemaker recovers "
+            "none of its resources.",
+            next_step="Run `corotui fencing add`, which ends the standby, or use --allow-finding node-unfenceable.",
+            override=Override.FINDING,
+        )
 
 
 def _standby_warnings(nodes: Sequence[str], state: Pacemaker) -> Iterator[str]:

@@ -20,7 +20,7 @@ from corotui.changes.fence_devices.layout import (
     with_parameters,
     with_passwords,
 )
-from corotui.changes.fence_devices.model import DEVICES, ENABLE, FencingPlan, FencingStep, ScriptFile
+from corotui.changes.fence_devices.model import DEVICES, ENABLE, UNSTANDBY, FencingPlan, FencingStep, ScriptFile
 from corotui.changes.fence_devices.requests import AddDevicesRequest
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.short_names import full_name
@@ -34,6 +34,7 @@ from corotui.ssh.fanout import Shells
 from corotui.stack.facts.model import cloud_platform
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.fence_edit import DeviceDefinition, FenceEdit, with_fence_edit
+from corotui.stack.pacemaker.fencing import fenceable_newcomers
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.power.devices import PowerDevice
 from corotui.stack.power.matrix import PowerMatrix, PowerState
@@ -79,14 +80,20 @@ async def plan_addition(request: AddDevicesRequest, inputs: FencingInputs) -> Fe
         steps.append(FencingStep(ENABLE, FenceEdit(enables=True)))
         summary.append("Enable fencing.")
     after = with_fence_edit(inputs.cib, FenceEdit(changed)).config
+    if waiting := fenceable_newcomers(replace(after, is_fencing_enabled=True)):
+        steps.append(FencingStep(UNSTANDBY, FenceEdit(ends_standby=waiting)))
+        summary.append(describe_unstandby(waiting))
     own = {
         target: devices[0].name if len(devices) == 1 else family.device_name(node) for node, target in targets.items()
     }
     current = inputs.situation.inputs
+    result = f"Fencing is enabled with {format_list([device.name for device in devices], most=MAX_NAMES)}."
+    if waiting:
+        result += f" Ended the standby of {format_list(waiting, most=MAX_NAMES)}."
     plan = FencingPlan(
         request,
         tuple(summary),
-        f"Fencing is enabled with {format_list([device.name for device in devices], most=MAX_NAMES)}.",
+        result,
         scripts=files,
         steps=tuple(steps),
         inverse=_inverse(changed, family),
@@ -130,6 +137,11 @@ def power_refusals(matrix: PowerMatrix) -> tuple[Refusal, ...]:
 def describe_unused(paths: Sequence[str]) -> list[str]:
     """Return the sentence about the scripts that a plan deletes, if there are any."""
     return [f"Delete {format_list(paths, most=MAX_NAMES)}, which no device uses any more."] if paths else []
+
+
+def describe_unstandby(nodes: Sequence[str]) -> str:
+    """Return the plan's sentence about the new nodes that have waited for their devices."""
+    return f"End the standby of {format_list(nodes, most=MAX_NAMES)}, which can then be fenced."
 
 
 def _parameters_of(family: DeviceFamily, name: str) -> Mapping[str, str] | None:

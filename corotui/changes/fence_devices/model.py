@@ -22,6 +22,8 @@ from corotui.stack.power.matrix import PowerMatrix
 
 INSTALL, SECRETS, POWER, DEVICES, ENABLE, CLEAN_UP = ("install", "secrets", "power", "devices", "enable", "clean-up")
 """The steps of a change to fencing, in order. The names are stored in the journal and appear in events."""
+UNSTANDBY = "unstandby"
+"""The step after ENABLE that lets new nodes run resources."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.changes.fence_devices.addition import describe_unused
+from corotui.changes.fence_devices.addition import describe_unstandby, describe_unused
 from corotui.changes.fence_devices.inputs import FencingInputs, with_simulation
 from corotui.changes.fence_devices.leftovers import describe_configuration, differing_devices
-from corotui.changes.fence_devices.model import DEVICES, ENABLE, FencingPlan, FencingStep
+from corotui.changes.fence_devices.model import DEVICES, ENABLE, UNSTANDBY, FencingPlan, FencingStep
 from corotui.changes.fence_devices.record import FencingRecord
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
@@ -75,6 +75,8 @@ def _has_traces(change: Interrupted[FencingRecord], cib: CibCopy) -> bool:
 
 
 def _is_in_effect(edit: FenceEdit, cib: CibCopy) -> bool:
+    if set(edit.ends_standby).intersection(cib.config.awaiting_fencing):
+        return False
     return not differing_devices(edit, cib) and edit.enables in (None, cib.config.is_fencing_enabled)
 
 
@@ -97,7 +99,12 @@ def _rest(change: Interrupted[FencingRecord], inputs: FencingInputs) -> FencingP
     steps = [FencingStep(DEVICES, first)]
     summary = ["Wait until Pacemaker has finished its actions."]
     for edit in others:
-        if not _is_in_effect(edit, inputs.cib):
+        if _is_in_effect(edit, inputs.cib):
+            continue
+        if edit.ends_standby:
+            steps.append(FencingStep(UNSTANDBY, edit))
+            summary.append(describe_unstandby(edit.ends_standby))
+        else:
             steps.append(FencingStep(ENABLE, edit))
             summary.append("Enable fencing.")
     failed = [failure.resource for failure in inputs.state.failures if failure.resource in first.device_names]

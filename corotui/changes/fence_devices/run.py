@@ -276,7 +276,7 @@ class FencingRun:
         status = RolloutStatus.INTERRUPTED if is_interrupted else RolloutStatus.FAILED
         place = f"{error.node}: " if error.node else ""
         what = f"{place}{error.what.rstrip('.')}."
-        has_enabled = any(edit.enables for edit in self._written)
+        has_enabled = any(edit.enables or edit.ends_standby for edit in self._written)  # resources rely on the devices
         can_restore = plan.inverse is not None and not (is_halted or has_enabled or self._is_write_unknown)
         if self.has_changed_cib and not can_restore:
             return Outcome(status, f"{what} The change is not finished.", next_step=_RECOVER)

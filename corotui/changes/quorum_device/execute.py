@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
+from corotui.changes.config.execute.daemons import is_as_planned
 from corotui.changes.config.execute.device_vote import VOTE_LIMIT, missing_votes
 from corotui.changes.config.node_secrets import DEVICE_DATABASE
 from corotui.changes.quorum_device.plan import (
@@ -367,7 +368,7 @@ async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name:
     run.report_step(VOTE, ProgressState.RUNNING, names)
     problems = await missing_votes(run.shells, expected, cluster_name, VOTE_LIMIT)
     ring = await query_ring(run.shells, expected, purpose=Purpose.POLL)
-    if ring.healthy and not problems:
+    if is_as_planned(ring, expected) and not problems:
         run.report_step(VOTE, ProgressState.DONE, names, f"device votes: {expected.device_votes}")
         return ring
     reasons = list(dict.fromkeys(problems.values())) or [finding.what for finding in ring.findings]

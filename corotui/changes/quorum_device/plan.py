@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 
 from corotui.changes.config.model import Plan
-from corotui.changes.quorum_device.request import Algorithm, DeviceRequest
+from corotui.changes.config.plan.tolerance import TOLERANCE_LOWERED, describe_tolerance
+from corotui.changes.quorum_device.request import Algorithm, AlgorithmNeededError, DeviceRequest
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.dataclass_json import encode
@@ -110,10 +111,11 @@ class QdevicePlan:
     def failed_checks(self) -> tuple[Refusal, ...]:
         """The refusals of the rollout, except those for `corotui check` findings.
 
-        Only the quorum device changes, so those findings existed before.
+        Only the quorum device changes, so those findings existed before. A lower tolerance is what the operator has
+        requested, by the removal or by the choice of an algorithm.
         """
         checks = () if self.rollout is None else self.rollout.failed_checks
-        return tuple(refusal for refusal in checks if refusal.override is not Override.FINDING)
+        return tuple(check for check in checks if check.override is not Override.FINDING or check.is_diagnosed)
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -283,7 +285,7 @@ class DeviceConf:
 
 
 def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
-    """Return the qnetd voting algorithm for a cluster of this size, and the reason for the choice.
+    """Return the qnetd voting algorithm that suits a cluster of this size, and the reason.
 
     ffsplit is suitable only for an even number of nodes (corosync-qdevice(8), 3.0.3).
     """
@@ -296,6 +298,27 @@ def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
         Algorithm.LMS,
         f"{node_count} nodes cannot split evenly, and the device's votes let even a single node keep quorum",
     )
+
+
+def describe_lower_tolerance(before: QuorumConfig, after: QuorumConfig) -> str:
+    """Return a warning if fewer nodes can fail while the new device is down than without a device, or else ""."""
+    if after.may_fail_without_device >= before.may_fail_without_device:
+        return ""
+    return (
+        f"While the quorum device is down, {describe_tolerance(after.may_fail_without_device)}. Without a device, "
+        f"{format_count(before.may_fail_without_device, 'node')} can."
+    )
+
+
+def algorithm_needed(algorithm: Algorithm, before: QuorumConfig, after: QuorumConfig) -> AlgorithmNeededError:
+    """Return the refusal of a default that lowers the tolerance. With an odd number of nodes, both algorithms do."""
+    what = (
+        f"A cluster of {len(before.node_votes)} nodes needs no quorum device, and would depend on it. "
+        f"{describe_lower_tolerance(before, after)} With {algorithm} and a working device, "
+        f"{format_count(after.may_fail, 'node')} can."
+    )
+    next_step = f"To add the device anyway, use --algorithm {algorithm}."
+    return AlgorithmNeededError(what, algorithm, next_step=next_step, codes=(TOLERANCE_LOWERED,))
 
 
 def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
@@ -533,9 +556,9 @@ def describe_quorum(before: QuorumConfig, after: QuorumConfig, present: int, rin
         now,
         window,
         f"With the device: {voting}; {_may_fail(after)}.",
+        f"While the device is down: {without}; {describe_tolerance(after.may_fail_without_device)}.",
     )
 
 
 def _may_fail(quorum: QuorumConfig) -> str:
-    nodes = format_count(quorum.may_fail, "node") if quorum.may_fail else "no node"
-    return f"{nodes} can fail without losing quorum{quorum.note}"
+    return f"{describe_tolerance(quorum.may_fail)}{quorum.note}"

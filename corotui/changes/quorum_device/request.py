@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.model import Cluster, Node
-from corotui.errors import UsageError
+from corotui.errors import RefusedError, UsageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +17,8 @@ class DeviceRequest:
     """The qnetd host to add, or None to remove the device."""
     algorithm: Algorithm | None = None
     """The qnetd voting algorithm, or None to choose one based on the number of nodes."""
+    is_resumed: bool = False
+    """True for the rest of an interrupted addition, whose algorithm the operator has already accepted."""
 
 
 class Algorithm(StrEnum):
@@ -26,6 +28,14 @@ class Algorithm(StrEnum):
     """The quorum device gives its one vote to the larger partition, or to the half that the tie breaker selects."""
     LMS = "lms"
     """The quorum device has one vote fewer than there are nodes, so the last node that reaches qnetd keeps quorum."""
+
+
+class AlgorithmNeededError(RefusedError):
+    """`algorithm` lowers the number of tolerated failures, so the operator has to choose it."""
+
+    def __init__(self, what: str, algorithm: Algorithm, *, next_step: str, codes: tuple[str, ...]) -> None:
+        super().__init__(what, next_step=next_step, codes=codes)
+        self.algorithm = algorithm
 
 
 def require_outside(host: Node, cluster: Cluster) -> None:

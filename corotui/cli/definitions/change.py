@@ -333,7 +333,7 @@ certificates and applies the edit.
     add.add_argument(
         "--algorithm",
         choices=("ffsplit", "lms"),
-        help="voting algorithm (default: ffsplit for an even number of nodes, otherwise lms)",
+        help="voting algorithm (default: ffsplit; required for an odd number of nodes)",
     )
     add_login_options(add)
     remove = parser.add_subcommand(

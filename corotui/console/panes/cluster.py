@@ -6,10 +6,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.changes.quorum_device.request import DeviceRequest, require_outside
+from corotui.changes.quorum_device.request import AlgorithmNeededError, DeviceRequest, require_outside
 from corotui.cluster.model import Node
 from corotui.console.changes import plan_device, plan_request, plan_start
+from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.node_form import NodeForm
+from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row, mark
@@ -79,7 +81,22 @@ class ClusterPane(StepPane):
 
     def _confirm_device(self, host: Node | None) -> None:
         """Prompt to confirm adding a quorum device on a qnetd host, or removing the device if `host` is None."""
-        self.confirm_change(partial(plan_device, self.console, DeviceRequest(host)))
+        self.start(self._plan_device, DeviceRequest(host))
+
+    async def _plan_device(self, request: DeviceRequest) -> None:
+        try:
+            await plan_and_confirm(self.console, partial(plan_device, self.console, request))
+        except AlgorithmNeededError as error:
+            self._offer_algorithm(replace(request, algorithm=error.algorithm), error.what)
+
+    def _offer_algorithm(self, request: DeviceRequest, reason: str) -> None:
+        def chosen(key: str | None) -> None:
+            if key == "a":
+                self.start(self._plan_device, request)
+
+        buttons = {"n": "cancel", "a": f"add it anyway, with {request.algorithm}"}
+        sheet = Sheet("Add a quorum device?", lambda context: context.text(reason, first=mark("needs")), **buttons)
+        self.console.open_dialog(sheet, chosen)
 
 
 def _has_device(state: WorkflowState) -> bool:

@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from corotui.changes.actions.requests import StandbyRequest
 from corotui.changes.failover_test.model import FailoverCase, FailoverRequest
+from corotui.console.actions import start_action
 from corotui.console.failover import failover_key, open_failover
 from corotui.console.fence_devices import FenceDeviceChanges
 from corotui.console.first_service import trial_keys
@@ -24,6 +26,7 @@ from corotui.workflow.fencing_stage import (
     fencing_stage,
     is_power_outdated,
     last_fencings,
+    nodes_to_admit,
     unproven_nodes,
 )
 from corotui.workflow.next_action import NextAction, NextActionKind
@@ -141,6 +144,8 @@ class FencingPane(StepPane):
                 self._add()
             case NextActionKind.CHANGE_DEVICES:
                 self._edit()
+            case NextActionKind.END_STANDBY:
+                start_action(self.console, StandbyRequest(nodes_to_admit(self.state), is_on=False))
             case NextActionKind.TEST_FENCING:
                 open_failover(self.console, self._fence_test)
             case NextActionKind.RECOVER:

@@ -40,6 +40,7 @@ from corotui.diagnosis.incidents.model import (
     LoggedChange,
     Promotion,
     TimelineEntry,
+    TriggerKind,
 )
 from corotui.diagnosis.incidents.outage_causes import assign_outages
 from corotui.diagnosis.incidents.overlaps import OverlapFinder, with_overlap
@@ -65,6 +66,7 @@ def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
     incidents = merge_loops(index, find_rounds(index, episodes, changes))
     finder = DamageFinder(index)
     incidents = [replace(incident, damage=finder.damage_of(incident)) for incident in incidents]
+    incidents = [replace(incident, has_worked_since=_has_worked_since(index, incident)) for incident in incidents]
     incidents = [incident for incident in incidents if since is None or _lasted_until(incident) >= since]
     return IncidentReport(
         incidents=tuple(replace(incident, number=number) for number, incident in enumerate(incidents, 1)),
@@ -77,6 +79,22 @@ def analyse_index(index: EventIndex, since: float | None) -> IncidentReport:
         changes=tuple(changes),
         fix_notes=tuple(index.find((LogKind.COROTUI_FIX,))),
     )
+
+
+def _has_worked_since(index: EventIndex, incident: Incident) -> bool:
+    if incident.trigger.kind is not TriggerKind.STOP_FAILED:
+        return False
+    failed_on = set()
+    has_worked = False
+    for event in index.following(LogKind.OPERATION_RESULT, incident.start):
+        if event.resource != incident.trigger.subject:
+            continue
+        if event.action == "stop" and event.ok is False:
+            failed_on.add(event.target)
+            has_worked = False
+        elif event.target in failed_on:
+            has_worked |= bool(event.ok) or (event.action == "probe" and event.detail.lower() == "not running")
+    return has_worked
 
 
 def find_rounds(index: EventIndex, episodes: Sequence[Episode], changes: Sequence[LoggedChange]) -> list[Incident]:

@@ -582,6 +582,8 @@ class Incident:
     """After an orderly stop of a daemon, the nodes on which it was promptly started again."""
     damage: tuple[Damage, ...] = field(default=(), compare=False, repr=False, metadata=NOT_STORED)
     """What it has broken, and until when."""
+    has_worked_since: bool = field(default=False, compare=False, repr=False, metadata=NOT_STORED)
+    """After a failed stop: True if the resource has since passed an operation on a node where its stop had failed."""
 
     @property
     def result_at(self) -> float:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_duration, format_list
@@ -11,6 +11,7 @@ from corotui.diagnosis.resets.model import Stack
 from corotui.diagnosis.resets.resets import (
     coverage_of,
     device_outlasts_watchdog,
+    pacemaker_name,
     predict_resets,
     unclean_nodes,
     unfenceable_nodes,
@@ -19,7 +20,7 @@ from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.resets.transition import CorosyncSettings, Transition
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.fencing import CoverageKind
+from corotui.stack.pacemaker.fencing import CoverageKind, fence_coverage
 
 _DEVICE_MARGIN = 5
 """The seconds by which the watchdog timeout should exceed sync_timeout (crmsh, sbd.py)."""
@@ -38,6 +39,7 @@ def transition_risks(stack: Stack, transition: Transition) -> tuple[StackRisk, .
     return (
         *(risk for risk in find_risks(stack, transition.after) if risk.code not in existing),
         *_unfenced_two_node(stack, transition),
+        *assumed_coverage(stack, _relied_on(stack, transition)),
         *_changed_timeouts(stack, transition),
         *_blocked_services(stack, transition),
         *_pmxcfs_risks(stack, transition),
@@ -72,6 +74,34 @@ def _unfenced_two_node(stack: Stack, transition: Transition) -> Iterator[StackRi
             f"The change sets two_node, but {format_list(names)} cannot be fenced. After a network split, both nodes "
             "could run the same resources.",
             "Set up fencing first, with `corotui fencing add`.",
+        )
+
+
+def _relied_on(stack: Stack, transition: Transition) -> list[str]:
+    """Return the Pacemaker names of the nodes that a transition fences, or that it newly expects to be fenceable."""
+    names = [reset.node for reset in predict_resets(stack, transition) if reset.devices]
+    before = transition.before
+    if before is not None:
+        sets_two_node = transition.after.two_node and not before.two_node
+        names += [name for name in transition.after.node_ids if sets_two_node or name not in before.node_ids]
+    return [pacemaker_name(stack, transition, name) for name in names]
+
+
+def assumed_coverage(stack: Stack, nodes: Iterable[str]) -> Iterator[StackRisk]:
+    """Yield a warning if only devices without a host list cover one of these nodes. Only the fencer asks a device."""
+    if stack.cib is None:
+        return
+    assumed = []
+    for node in nodes:
+        devices = fence_coverage(stack.cib, node, stack.status).devices
+        if all(device.hosts is None for device in devices):
+            assumed += [device.name for device in devices]
+    for name in dict.fromkeys(assumed):
+        yield StackRisk(
+            "fence-coverage-assumed",
+            Severity.WARNING,
+            f"The fence device {name} has no host list, so this plan assumes that it covers every node.",
+            "`stonith_admin --list NODE` shows the devices that Pacemaker would use.",
         )
 
 

@@ -9,7 +9,7 @@ from corotui.cluster.text import parse_int
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.model import FencingMethod, PredictedFencing, SingleFailure
 from corotui.stack.pacemaker.cib import Cib, FenceDevice
-from corotui.stack.pacemaker.fencing import Coverage, CoverageKind, failing_devices, fence_coverage
+from corotui.stack.pacemaker.fencing import Coverage, CoverageKind, delay_range, failing_devices, fence_coverage
 from corotui.stack.pacemaker.values import parse_seconds
 
 _KDUMP_TIMEOUT = 60.0  # seconds for which fence_kdump listens by default (fence_kdump(8))
@@ -109,31 +109,9 @@ def _monitors(evidence: ReviewEvidence, node: str, devices: tuple[str, ...]) -> 
 
 def _delay(evidence: ReviewEvidence, cib: Cib, device: FenceDevice, node: str) -> tuple[int, int]:
     """Return the shortest and the longest time for which a device waits before the node counts as fenced."""
-    base = _fixed_delay(cib, device, evidence.pacemaker_name(node))
-    longest = max(base, parse_seconds(device.options.get("pcmk_delay_max")) or 0)
-    own = ceil(agent_delay(device))
+    shortest, longest = delay_range(cib, device, evidence.pacemaker_name(node))
     sbd = evidence.stack.of(node).sbd
     if evidence.is_unread(node):
         sbd = next(iter(evidence.stack.sbd.values()), None)  # msgwait is stored on the shared disk
     message = (sbd.msgwait or 0) if sbd is not None and device.is_sbd else 0
-    return ceil(base) + own + message, ceil(longest) + own + message
-
-
-def agent_delay(device: FenceDevice) -> float:
-    """Return the fence agent's own delay. Unlike Pacemaker's delays, it counts against the fencing timeout."""
-    return parse_seconds(device.options.get("delay")) or 0.0
-
-
-def _fixed_delay(cib: Cib, device: FenceDevice, target: str) -> float:
-    """Return pcmk_delay_base, which is either one time or a list such as "node1:5s;node2:0"."""
-    setting = device.options.get("pcmk_delay_base", "")
-    if ":" not in setting:
-        return parse_seconds(setting) or 0.0
-    # Before 3.0.2, the first name with which the target begins applies (fenced_commands.c, get_action_delay_base).
-    compares_whole_names = cib.option_prefix == "fencing"
-    for entry in setting.replace(";", " ").split():
-        name, _, delay = entry.partition(":")
-        compared = target if compares_whole_names else target[: len(name)]
-        if name and delay and name.lower() == compared.lower():
-            return parse_seconds(delay) or 0.0
-    return 0.0
+    return shortest + message, longest + message

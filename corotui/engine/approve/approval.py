@@ -111,6 +111,8 @@ def is_dangerous(plan: ChangePlan) -> bool:
     for refusal in refusals_of(plan):
         if refusal.override in (Override.RESET, Override.QUORUM) or refusal.code in _DANGEROUS_CODES:
             return True
+        if refusal.is_diagnosed:
+            return True
     return False
 
 

@@ -9,6 +9,7 @@ from corotui.cluster.text import lines_of
 from corotui.engine.approve.approval import ChangePlan
 from corotui.engine.predict.impact import NO_IMPACT
 from corotui.engine.predict.impact_text import (
+    NO_INTERRUPTION,
     describe_assurances,
     describe_effects,
     describe_mechanics,
@@ -42,9 +43,13 @@ def describe_plan(
     steps = [step for step in steps if step not in risks]
     if plan.failed_checks and impact == NO_IMPACT:  # the planner may have ended before its prediction
         return PlanText(risks=risks, steps=steps, details=details)
+    effects = tuple(describe_effects(impact))
+    if any(check.is_diagnosed for check in plan.failed_checks):
+        others = [sentence for sentence in effects if sentence != NO_INTERRUPTION]
+        effects = ("The cluster has an error that this prediction does not include.", *others)
     return PlanText(
         describe_outages(impact),
-        tuple(describe_effects(impact)),
+        effects,
         risks,
         steps,
         tuple(describe_assurances(impact)),

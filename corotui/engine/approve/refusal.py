@@ -60,6 +60,8 @@ class Refusal:
     """The override that lets the plan run anyway, or None if the refusal cannot be overridden."""
     is_harmless: bool = False
     """True if the refusal is about simulated actions of Pacemaker that interrupt no service."""
+    is_diagnosed: bool = False
+    """True for an error of the doctor that concerns a step. The plan's impact does not take it into account."""
 
     @property
     def sentence(self) -> str:

@@ -68,6 +68,8 @@ class NodeSetup:
     """True if dlm.service is started after corosync and before Pacemaker."""
     was_listed: bool = False
     """True if the members' nodelist already has the node, as after a reinstallation of its operating system."""
+    joins_in_standby: bool = False
+    """True if no device can fence the node yet, so that it must not run resources."""
 
     @property
     def is_empty(self) -> bool:
@@ -85,6 +87,7 @@ class NodeSetup:
             "enable": [change.unit for change in self.units if change.enable],
             "disable": [change.unit for change in self.units if not change.enable],
             "start": [unit for unit, starts in started.items() if starts],
+            "standby": self.joins_in_standby,
         }
 
 

@@ -83,6 +83,15 @@ has_device() {
   return 1
 }
 quorum() { ! has_device || ask corosync-quorumtool -s -i; }
+# Nor does it show the state of the links. A cluster with one link needs none, because all its members have that link.
+has_second_link() {
+  local line
+  [ -f "$conf" ] || return 1
+  while read -r line; do
+    case $line in ring[1-7]_addr* | rrp_mode*) return 0 ;; esac
+  done <"$conf"
+  return 1
+}
 section sums print_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
 section key key_file
@@ -94,6 +103,7 @@ section service service_state
 section processes processes
 corosync_map
 section quorum quorum
+if [ -n "$corosync_pids" ] && has_second_link; then section cfgtool ask corosync-cfgtool -s; fi
 """
     + PACEMAKER_SECTIONS,
     name="snapshot",
@@ -142,6 +152,8 @@ class NodeSnapshot:
     """True if corosync is running, but the query of its cmap failed or timed out."""
     device_votes: int | Unread = 0
     """The quorum device votes that the daemon currently counts."""
+    lacks_link: bool = False
+    """True if one of several links to a member is down."""
     missing_directories: tuple[str, ...] = ()
     """The directories that were checked and do not exist on the node, including missing parents. Parents come first."""
     seconds: float = 0.0
@@ -228,6 +240,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
     answer = sections.get("cmap") or sections.get("objects", MISSING_SECTION)
     stack = stack_query.parse_stack(sections)
     has_answered = answer.is_complete and answer.exit_code == 0 and bool(answer.text.strip())
+    cmap = tools.parse_map(text("cmap")) or tools.parse_objects(text("objects"))
     return NodeSnapshot(
         node=node,
         sums=file_scripts.parse_sums(text("sums")),
@@ -242,11 +255,21 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         started=max((process.started or 0 for process in running), default=0) or None,
         pacemaker=parse_pacemaker(sections, stack),
         stack=stack,
-        cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
+        cmap=cmap,
         is_silent=bool(running) and not has_answered,
         device_votes=Unread() if quorum is None else quorum.device_votes or 0,
+        lacks_link=_lacks_link(tools.parse_links(text("cfgtool")), tools.member_ids(cmap)),
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),
     )
+
+
+def _lacks_link(status: tools.CfgtoolStatus | None, members: tuple[int, ...]) -> bool:
+    if status is None:
+        return False
+    for states in status.links.values():
+        if any(states.get(number, "").startswith("disconnected") for number in members):
+            return True
+    return any(status.faulty.values())
 
 
 def _parse_time(text: str) -> int | None:

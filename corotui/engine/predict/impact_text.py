@@ -21,6 +21,7 @@ from corotui.engine.predict.impact import (
 from corotui.stack.pacemaker.data_loss import describe_data
 from corotui.stack.pacemaker.graph import Action, ActionKind
 
+NO_INTERRUPTION = "No service will be interrupted."
 _MAX_PHRASES = 16
 _MAX_PLACES = 3
 
@@ -196,7 +197,7 @@ def describe_effects(impact: Impact) -> Iterator[str]:
     """Yield what clients will notice, apart from the lasting outages."""
     noticed = [service for service in impact.services if not _is_unnoticed(service)]
     if impact.services and impact.spares_services:
-        yield "No service will be interrupted."
+        yield NO_INTERRUPTION
     if not impact.services:  # quorum is then all that the cluster's users can notice
         yield from _quorum_assurance(impact.quorum)
     yield from _service_sentences([item for item in noticed if item.effect is not ServiceEffect.STAYS_DOWN], impact)

@@ -17,6 +17,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
 from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
 from corotui.diagnosis.resets.model import Stack
+from corotui.diagnosis.resets.risks import assumed_coverage
 from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORY
 from corotui.engine.predict.assumed import assumptions_of
@@ -183,6 +184,7 @@ class Predictor:
         """Predict the end of maintenance mode, assuming that resource agents set their attributes again."""
         scenario = Scenario(
             starting=self._named([name for name in self.context.pacemaker_starts if name not in self._running]),
+            sets_standby=self._named(self.context.join_in_standby),
             ends_maintenance=True,
             loses_attributes=tuple(lost for lost in self._erased(cib.history.attributes) if not lost.is_from_agent),
         )
@@ -238,6 +240,7 @@ class Predictor:
             scenario = Scenario(
                 stopping=self._named(stage.stopping),
                 starting=starting,
+                sets_standby=self._named([name for name in stage.starting if name in self.context.join_in_standby]),
                 fenced=stage.forgotten,
                 unseen=self._unseen(cib) if stage.is_cold_start else (),
                 quorum=stage.quorum,
@@ -253,7 +256,6 @@ class Predictor:
         awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
         prediction = evaluate_stages(self.stages, simulations, awaited)
         warnings = (
-            *outdated_parameters(original, self._named(self.impact.removed)),
             *leftover_fencing(original.config, self._named(self.impact.removed)),
             *agent_warnings(simulations),
         )
@@ -317,12 +319,14 @@ class Predictor:
         status = stack_of(self.context.snapshots).status
         interrupts = any(action.interrupts for action in actions)
         misnamed = misnamed_services(self.context.ready_commands, status) if status and interrupts else ()
+        assumed = assumed_coverage(stack_of(self.context.snapshots), self._named([reset.node for reset in added]))
+        risks = (*self.impact.risks, *prediction.risks, *assumed, *misnamed, *release_risks(status))
         impact = replace(
             self.impact,
             data=prediction.data,
             actions=actions,
             blocked_shutdowns=prediction.blocked_shutdowns,
-            risks=tuple(dict.fromkeys((*self.impact.risks, *prediction.risks, *misnamed, *release_risks(status)))),
+            risks=tuple(dict.fromkeys(risks)),
             resets=resets,
             resets_all=self.impact.resets_all or covers_all_nodes(resets, involved),
             is_simulated=prediction.expectation is not None,
@@ -389,18 +393,6 @@ def failed_simulation(node: str, error: WorkError) -> StackRisk:
 
 _WILL_WAIT = "corotui will wait until it is safe, and will otherwise leave maintenance mode on."
 _CHECK_FIRST = "Check with `crm_mon --one-shot --show-node-attributes --tickets` before you end maintenance mode."
-
-
-def outdated_parameters(cib: CibCopy, removed: Sequence[str]) -> tuple[str, ...]:
-    """Return a warning for each resource parameter that lists a removed node, such as the node_list of pgsql. Pure."""
-    return tuple(
-        one_line(
-            f"The parameter {name} of {resource} lists {node}. Remove {node} from it afterwards, or the resource agent "
-            "may fail, for example in the next promotion."
-        )
-        for node in removed
-        for resource, name in cib.config.node_parameters.get(node, ())[:MAX_LISTED]
-    )
 
 
 def leftover_fencing(cib: Cib, removed: Sequence[str]) -> list[str]:

@@ -66,6 +66,7 @@ class ChangeContext:
     ready_commands: Mapping[str, str] = field(default_factory=dict)
     forgotten_ids: tuple[int, ...] = ()
     """The IDs of the dead nodes that the change deletes from Pacemaker."""
+    join_in_standby: tuple[str, ...] = ()
 
     @property
     def typical_snapshot(self) -> NodeSnapshot | None:

@@ -20,7 +20,7 @@ from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.commands import cleanup_remedy, disable_fencing
-from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage
+from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind, fence_coverage, fenceable_newcomers
 from corotui.stack.pacemaker.holds import PAUSED
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
@@ -179,6 +179,16 @@ def unclean_finding(view: PacemakerView, finding: Finding) -> Finding:
         about=(Subject(Part.RECOVERY, node),),
         basis=REPORTED if _has_failed_attempt(view, node) else _gap_basis(view.coverage(node)),
     )
+
+
+def waiting_finding(view: PacemakerView, finding: Finding) -> Finding:
+    """Return the `node-standby` finding of a node that was added before a device could fence it."""
+    node = finding.node or ""
+    if node in fenceable_newcomers(view.cib, view.state):
+        return replace(finding, what=f"{node} is still in standby, although it can now be fenced.")
+    manual = "Run `corotui fencing add`, which also ends the standby."
+    remedy = Remedy(f"add a fence device for {node}", manual=manual)
+    return replace(finding, what=f"{node} is in standby until it can be fenced.", remedies=(remedy,))
 
 
 def _has_failed_attempt(view: PacemakerView, node: str) -> bool:

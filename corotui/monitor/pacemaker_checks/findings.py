@@ -30,6 +30,7 @@ from corotui.monitor.pacemaker_checks.obstacles import failure_obstacle, standby
 from corotui.monitor.pacemaker_checks.outages import find_outages
 from corotui.monitor.pacemaker_checks.reasons import lacks_fence_device
 from corotui.monitor.pacemaker_checks.running import running_findings
+from corotui.monitor.pacemaker_checks.two_node import missing_delay
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView, brief_view
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.commands import cleanup_remedy
@@ -58,7 +59,8 @@ class PacemakerChecks:
         if self.state.standing is not PacemakerStatus.KNOWN:
             return general
         explained = [with_reason(self._view, finding) for finding in general]
-        return by_severity([*explained, *self._about_resources, *split_findings(self.state, ring)])
+        race = missing_delay(ring, self.state, self.cib)
+        return by_severity([*explained, *self._about_resources, *split_findings(self.state, ring), *race])
 
     @cached_property
     def _view(self) -> PacemakerView:
@@ -121,6 +123,8 @@ def with_reason(view: PacemakerView, finding: Finding, surplus: Collection[str] 
             evidence=obstacle_evidence(view, resource, obstacles),
             remedies=(cleanup_remedy(view.state, resource, may_fail_again=True),),
         )
+    if finding.code == "node-standby" and finding.node in view.cib.awaiting_fencing:
+        return fencing.waiting_finding(view, finding)
     return finding
 
 

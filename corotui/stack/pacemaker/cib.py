@@ -162,6 +162,8 @@ class Cib:
     """All order constraints, including the optional ones and those that order a stop or a demotion."""
     standby_followers: tuple[str, ...] = ()
     """The resources and groups that are colocated with an unpromoted instance."""
+    awaiting_fencing: tuple[str, ...] = ()
+    """The nodes that corotui has added in standby, because no device could fence them."""
 
     @property
     def relies_on_watchdog(self) -> bool:

@@ -42,6 +42,7 @@ from corotui.stack.pacemaker.cib_resources import (
     split_names,
 )
 from corotui.stack.pacemaker.cib_sets import PairSets
+from corotui.stack.pacemaker.fence_standby import awaits_fencing
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.values import (
     PROMOTION_SCORE,
@@ -179,6 +180,7 @@ def _read_cib(root: ET.Element, history: CibHistory, now: float) -> Cib:
         dependencies=tuple(relation for relation in relations if relation.is_mandatory),
         preferences=tuple(relation for relation in relations if not relation.is_mandatory),
         standby_followers=tuple(read_standby_followers(root)),
+        awaiting_fencing=tuple(name for name, node in nodes.items() if awaits_fencing(node)),
         orders=tuple(read_orders(root, aliases)),
         node_parameters=_node_parameters(others, nodes),
         attributes={node: _placement_attributes(values, in_rules) for node, values in attributes.items()},

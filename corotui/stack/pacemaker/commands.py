@@ -10,6 +10,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.fence_standby import standby_entry
 from corotui.stack.pacemaker.floating_address import address_primitive
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
 from corotui.stack.pacemaker.resource import Resource
@@ -125,6 +126,11 @@ def node_cleanup_command(resource: str, node: str) -> str:
 def pause_command(device: str) -> str:
     """Return the command that keeps Pacemaker from starting a fence device."""
     return _cib_command("--modify", "resources", DevicePause(device).to_xml())
+
+
+def fence_standby_command(name: str, node_id: int) -> str:
+    """Return the command that keeps a new node in standby until it can be fenced."""
+    return _cib_command("--modify", "nodes", standby_entry(name, node_id))
 
 
 def resumption_remedy(state: Pacemaker, device: str) -> Remedy:

@@ -13,6 +13,7 @@ from corotui.classes import dataclass
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_resources import split_names
 from corotui.stack.pacemaker.cib_xml import CibCopy
+from corotui.stack.pacemaker.fence_standby import end_standby
 from corotui.stack.pacemaker.values import is_true
 
 _OPERATIONS = (("monitor", "60s"), ("start", "0s"))
@@ -44,6 +45,8 @@ class FenceEdit:
     """The devices that are removed, with their constraints and fencing levels."""
     enables: bool | None = None
     """Whether fencing is enabled afterwards, or None if that does not change."""
+    ends_standby: tuple[str, ...] = ()
+    """The new nodes that have waited in standby for their devices."""
 
     @property
     def device_names(self) -> tuple[str, ...]:
@@ -100,6 +103,7 @@ def edit_fencing(root: ET.Element, config: Cib, edit: FenceEdit) -> None:
         if primitive is None:
             primitive = _add_device(configuration, config, device)
         _set_parameters(primitive, device)
+    end_standby(configuration, edit.ends_standby)
     if edit.enables is not None:
         _switch_fencing(_section(configuration, "crm_config"), config, "true" if edit.enables else "false")
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
+from math import ceil
 
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.cib import Cib, FenceDevice, FencingLevel
 from corotui.stack.pacemaker.cib_patterns import matches_pattern
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.pacemaker.values import INFINITY, is_true
+from corotui.stack.pacemaker.values import INFINITY, is_true, parse_seconds
 
 DeviceReports = Mapping[str, Mapping[str, Sequence[str]]]
 """The devices that `stonith_admin --list` prints, by queried node and target. A failed query has no entry."""
@@ -116,6 +117,12 @@ def fence_coverage(
         if gap in gaps:
             return Coverage(CoverageKind.NONE, gap=gap, gap_devices=tuple(gaps[gap]))
     return Coverage(CoverageKind.NONE, gap=CoverageGap.NO_DEVICE)
+
+
+def fenceable_newcomers(cib: Cib, status: Pacemaker | None = None) -> tuple[str, ...]:
+    """Return the nodes that wait in standby for their fencing, although they can be fenced by now."""
+    failed = failing_devices(status)
+    return tuple(name for name in cib.awaiting_fencing if fence_coverage(cib, name, status, failed=failed).gap is None)
 
 
 def device_coverage(cib: Cib, device: FenceDevice, target: str, status: Pacemaker | None) -> Coverage:
@@ -238,3 +245,31 @@ def failing_devices(status: Pacemaker | None) -> set[str]:
         if not device.working and (device.failed or (device.name in failed and not device.nodes)):
             names.add(device.name)
     return names
+
+
+def delay_range(cib: Cib, device: FenceDevice, target: str) -> tuple[int, int]:
+    """Return the shortest and the longest time, in seconds, for which a device waits before it fences a node."""
+    base = _fixed_delay(cib, device, target)
+    longest = max(base, parse_seconds(device.options.get("pcmk_delay_max")) or 0)
+    own = ceil(agent_delay(device))
+    return ceil(base) + own, ceil(longest) + own
+
+
+def agent_delay(device: FenceDevice) -> float:
+    """Return the fence agent's own delay. Unlike Pacemaker's delays, it counts against the fencing timeout."""
+    return parse_seconds(device.options.get("delay")) or 0.0
+
+
+def _fixed_delay(cib: Cib, device: FenceDevice, target: str) -> float:
+    """Return pcmk_delay_base, which is either one time or a list such as "node1:5s;node2:0"."""
+    setting = device.options.get("pcmk_delay_base", "")
+    if ":" not in setting:
+        return parse_seconds(setting) or 0.0
+    # Before 3.0.2, the first name with which the target begins applies (fenced_commands.c, get_action_delay_base).
+    compares_whole_names = cib.option_prefix == "fencing"
+    for entry in setting.replace(";", " ").split():
+        name, _, delay = entry.partition(":")
+        compared = target if compares_whole_names else target[: len(name)]
+        if name and delay and name.lower() == compared.lower():
+            return parse_seconds(delay) or 0.0
+    return 0.0

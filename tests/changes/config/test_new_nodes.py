@@ -118,6 +118,7 @@ async def test_new_node_gets_pacemaker_and_its_key(cluster: Growing, directory: 
             "enable": ["pacemaker"],
             "disable": [],
             "start": ["pacemaker"],
+            "standby": False,
         }
     ]
     assert {"systemctl enable pacemaker", "systemctl start pacemaker"} <= {step.command for step in plan.report.steps}

@@ -343,5 +343,5 @@ def test_change_of_quorum_device_restarts_it_or_is_refused(
 
 def test_adding_or_removing_quorum_device_by_editing_the_file_is_refused() -> None:
     snapshots = everywhere(with_device(CONF))
-    assert codes(plan(with_device(CONF), everywhere(CONF))) == ["qdevice-not-set-up"]
+    assert codes(plan(with_device(CONF), everywhere(CONF))) == ["qdevice-not-set-up", "tolerance-lowered"]
     assert codes(plan(CONF, snapshots)) == ["qdevice-left-running"]

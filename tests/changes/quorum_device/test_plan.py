@@ -16,6 +16,7 @@ from corotui.changes.quorum_device.plan import (
     QdevicePlan,
     QnetdHost,
     choose_algorithm,
+    describe_lower_tolerance,
     describe_quorum,
     only_device_differs,
     quorum_of,
@@ -138,7 +139,7 @@ def test_describe_quorum_gives_vote_counts() -> None:
     before = quorum_of(conf(3), DEFAULT_RELEASE, 3)
     after = quorum_of(with_device(conf(3), "a", Algorithm.LMS).data, DEFAULT_RELEASE, 3)
     adding = describe_quorum(before, after, 3, ring_of(3, 3))
-    assert [digits(sentence) for sentence in adding] == ["2 3 1", "3 5 3", "5 5 3 2"]
+    assert [digits(sentence) for sentence in adding] == ["2 3 1", "3 5 3", "5 5 3 2", "3 5 3"]
     removing = describe_quorum(after, before, 3, ring_of(3, 3))
     assert [digits(sentence) for sentence in removing] == ["3 5 2", "3 3 2 1"]
     with pytest.raises(RefusedError, match=r"2 votes\D+3 of 5"):
@@ -232,3 +233,21 @@ def test_steps_to_add_or_remove_quorum_device_are_ordered_to_keep_quorum() -> No
     # If the nodes need the device's votes, the reload has to lower the expected votes first.
     needed = list(steps_to_remove(replace(plan, stops_first=False), after))
     assert [step.step for step in needed] == ["configuration", "service", "certificates"]
+
+
+@pytest.mark.parametrize(
+    ("count", "algorithm", "is_lower"),
+    [
+        (2, Algorithm.FFSPLIT, False),
+        (2, Algorithm.LMS, False),
+        (3, Algorithm.FFSPLIT, True),
+        (3, Algorithm.LMS, True),
+        (4, Algorithm.FFSPLIT, False),
+        (4, Algorithm.LMS, True),
+    ],
+)
+def test_lower_tolerance_without_the_device_is_reported(count: int, algorithm: Algorithm, is_lower: bool) -> None:
+    before = conf(count, "  two_node: 1\n" if count == 2 else "")
+    after = with_device(before, "a", algorithm).data
+    quorums = [quorum_of(data, DEFAULT_RELEASE, count) for data in (before, after)]
+    assert bool(describe_lower_tolerance(*quorums)) is is_lower

@@ -17,7 +17,7 @@ from tests.support.cases.recordings import COMMANDS, RecordedCase
 from tests.support.cases.replies import record
 from tests.support.cases.scenarios import Course, Injection, Scenario, Stack
 from tests.support.cases.truth import observe, settled
-from tests.support.nodes.cli_runner import corotui, on_all
+from tests.support.nodes.cli_runner import corotui, device_algorithm, on_all
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import QUICK_COMMANDS
 from tests.support.nodes.ring_setup import CONF, conf_text, form_ring, inside
@@ -116,7 +116,9 @@ def _build(practice: PracticeCluster, scenario: Scenario) -> str:
         on_all(practice, "until systemctl -q is-enabled pacemaker; do sleep 1; done; systemctl start pacemaker")
         running_resources(practice, "node1", scenario.names)
     if practice.qnetd is not None:
-        done = corotui("qdevice", "add", practice.directory, practice.qnetd.host, "--yes")
+        done = corotui(
+            "qdevice", "add", practice.directory, practice.qnetd.host, *device_algorithm(len(practice.nodes)), "--yes"
+        )
         assert done.returncode == 0, done.stderr
     if scenario.stack in (Stack.UNFENCED, Stack.WEB):
         inside(practice, "node1", _WITHOUT_FENCING)

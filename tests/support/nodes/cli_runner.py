@@ -366,3 +366,8 @@ def _read(terminal: int) -> str:
         return os.read(terminal, 4096).decode(errors="replace")
     except OSError:
         return ""
+
+
+def device_algorithm(node_count: int) -> tuple[str, ...]:
+    """Return the options without which `qdevice add` is refused for this number of nodes."""
+    return ("--algorithm", "lms") if node_count % 2 else ()

@@ -116,7 +116,8 @@ def _rollouts(layout: Layout, began: float) -> dict[str, Change]:
     if layout.has_quorum_device:
         changes["qdevice"] = _on_nodes("qdevice remove", names, _lacks("device {"))
     else:
-        changes["qdevice"] = _on_nodes(f"qdevice add {ARBITER}", names, _has("device {"))
+        algorithm = "lms" if layout.size % 2 else "ffsplit"
+        changes["qdevice"] = _on_nodes(f"qdevice add {ARBITER} --algorithm {algorithm}", names, _has("device {"))
     return changes
 
 

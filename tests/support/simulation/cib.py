@@ -75,10 +75,11 @@ def _attributes(pairs: list | tuple) -> str:
     return "".join(f" {name}={quoteattr(value)}" for name, value in pairs)
 
 
-def _pairs(name: str, values: dict[str, str]) -> str:
+def _pairs(name: str, values: dict[str, str], ids: dict[str, str] | None = None) -> str:
     entries = ""
     for key, value in sorted(values.items()):
-        entries += f'<nvpair id="{name}-{key.replace("#", ".")}" name="{key}" value="{value}"/>'
+        pair_id = (ids or {}).get(key, f"{name}-{key.replace('#', '.')}")
+        entries += f'<nvpair id="{pair_id}" name="{key}" value="{value}"/>'
     return f'<instance_attributes id="{name}">{entries}</instance_attributes>' if values else ""
 
 
@@ -102,6 +103,8 @@ class NodeRecord:
     expected: str = "down"
     permanent: dict[str, str] = field(default_factory=dict)
     transient: dict[str, str] = field(default_factory=dict)
+    pair_ids: dict[str, str] = field(default_factory=dict)
+    """The IDs that cibadmin has given to permanent attributes."""
     histories: dict[str, History] = field(default_factory=dict)
     calls: dict[str, int] = field(default_factory=dict)
 
@@ -164,6 +167,14 @@ class SimulatedCib:
         configuration.find("nodes").clear()
         self.sections = ET.tostring(configuration, encoding="unicode")
 
+    def configure_nodes(self, configuration: ET.Element) -> None:
+        """Take over the permanent attributes that a tool has written."""
+        for element in configuration.iterfind("nodes/node"):
+            node = self.nodes.setdefault(element.get("uname"), NodeRecord(int(element.get("id"))))
+            pairs = element.findall("instance_attributes/nvpair")
+            node.permanent = {pair.get("name"): pair.get("value") for pair in pairs}
+            node.pair_ids = {pair.get("name"): pair.get("id") for pair in pairs}
+
     def configuration(self) -> ET.Element:
         return ET.fromstring(self.sections)
 
@@ -187,7 +198,9 @@ class SimulatedCib:
     def xml(self, *, with_status: bool = True) -> str:
         nodes = ""
         for name, node in self.nodes.items():
-            nodes += f'<node id="{node.number}" uname="{name}">{_pairs(f"nodes-{node.number}", node.permanent)}</node>'
+            node.pair_ids = {key: value for key, value in node.pair_ids.items() if key in node.permanent}
+            pairs = _pairs(f"nodes-{node.number}", node.permanent, node.pair_ids)
+            nodes += f'<node id="{node.number}" uname="{name}">{pairs}</node>'
         configuration = self.sections.replace("<nodes />", f"<nodes>{nodes}</nodes>")
         if configuration != self._versioned:
             self._versioned = configuration

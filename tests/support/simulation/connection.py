@@ -129,6 +129,8 @@ class SimulatedShell(FakeShell):
             if self._machine.hides_data:
                 return Reply(exit_code=1)
             return self._answer(query(*arguments), request, fails=False)
+        if name == "logs" and b"own_attributes=" in request.stdin:  # no point, because simulated nodes keep no logs
+            return Reply()
         if name == "replication":  # no point, because a query of Pacemaker directly precedes it
             fails = self._cluster.clock.now < self._workstation.replication_fails_until
             return Reply(exit_code=1) if fails else query(*arguments)

@@ -106,7 +106,10 @@ class Controller:
                 self._leave(name)
         if not running:
             self.fencings.clear()
-            cib.nodes = {name: NodeRecord(old.number, permanent=old.permanent) for name, old in cib.nodes.items()}
+            cib.nodes = {
+                name: NodeRecord(old.number, permanent=old.permanent, pair_ids=old.pair_ids)
+                for name, old in cib.nodes.items()
+            }
         ages = {node: self._clock.now - node.units[PACEMAKER] for node in running if node.name in members}
         if self._joined or max(ages.values(), default=0) >= _DC_DEADTIME:
             for node, age in ages.items():

@@ -187,7 +187,9 @@ class Job:
     def _edit_configuration(self, *words: str) -> Step:
         cib = self._cluster.cib
         result = tools.run_on_cib(self._pacemaker.version, cib.xml(with_status=False), words, self._stdin)
-        cib.configure(ET.fromstring(result.files["cib.xml"]).find("configuration"))
+        configuration = ET.fromstring(result.files["cib.xml"]).find("configuration")
+        cib.configure_nodes(configuration)
+        cib.configure(configuration)
         self._pacemaker.abort()
         return result.code
 

@@ -152,7 +152,7 @@ STATES = {
             "key rotate DIR",
             "member remove DIR node1",
             "upgrade DIR",
-            "qdevice add DIR QNETD",
+            "qdevice add DIR QNETD --algorithm lms",
             "standby DIR node1",
             "reboot DIR node1",
             "failover-test DIR --case isolate",

@@ -22,6 +22,7 @@ from corotui.changes.config.execute.phases import (
 )
 from corotui.changes.config.execute.run import NodeOperation, RolloutRun
 from corotui.changes.config.execute.waiting import wait_for_previous_node
+from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.members import REMOVED_SUFFIX, LeavingNode
 from corotui.changes.config.plan.device import has_device
 from corotui.changes.config.plan.recovery import reloadable_nodes
@@ -219,6 +220,14 @@ def is_as_planned(current: Ring, expected: ExpectedRing) -> bool:
     return current.healthy or (bool(expected.broken_links) and not problems_by_node(current, expected.nodes))
 
 
+def describe_broken_links(current: Ring) -> str:
+    """Return a sentence, with a leading space, about the links that were down before and still are; or ""."""
+    broken = current.expected.broken_links if current.expected else ()
+    down = {link.link for view in current.nodes for link in current.links_of(view) if not link.connected}
+    still_down = [number for number in broken if number in down]
+    return f" It still lacks {format_links(still_down)}, as it did before the change." if still_down else ""
+
+
 def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
     """Return the reason why the cluster has not yet recovered from a restart, or "" if it has.
 
@@ -374,7 +383,8 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
     run.supervisor.expect_back(
         node.name for node in run.plan.nodes if node.name in current.members and not node.pacemaker
     )
-    run.journal.add_entries(run.run_id, step, ProgressState.DONE if current.healthy else ProgressState.FAILED, ("",))
+    state = ProgressState.DONE if is_as_planned(current, expected) else ProgressState.FAILED
+    run.journal.add_entries(run.run_id, step, state, ("",))
     return current
 
 

@@ -10,7 +10,14 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from corotui.changes.config.execute import files
-from corotui.changes.config.execute.daemons import confirm_ring, problems_by_node, query_cluster, start_daemons
+from corotui.changes.config.execute.daemons import (
+    confirm_ring,
+    describe_broken_links,
+    is_as_planned,
+    problems_by_node,
+    query_cluster,
+    start_daemons,
+)
 from corotui.changes.config.execute.device_vote import device_problems, with_device_problems
 from corotui.changes.config.execute.phases import halt_unless
 from corotui.changes.config.execute.rollback import describe_rollback, rollback_advice, verify_rollback
@@ -65,13 +72,15 @@ async def run_detour(run: RolloutRun, detour: LinkDetour, *, is_rollback: bool =
         return await move.fail(error)
     ring = await confirm_ring(run, run.plan.expected_ring)
     problems = problems_by_node(ring, run.plan.names)
-    run.end(RunState.DONE if ring.healthy else RunState.FAILED)
+    has_worked = is_as_planned(ring, run.plan.expected_ring)
+    run.end(RunState.DONE if has_worked else RunState.FAILED)
     what = f"Moved {format_links(detour.links)} without a restart."
-    if not ring.healthy:
+    if not has_worked:
         what = f"{what} The cluster is not healthy."
         next_step = "Run `corotui doctor` to find the cause."
         return Outcome(RolloutStatus.FAILED, what, ring, problems, generation=run.generation, next_step=next_step)
     what = f"{what} The cluster is quorate with {format_count(len(run.plan.nodes), 'node')}."
+    what += describe_broken_links(ring)
     done = Outcome(RolloutStatus.DONE, what, ring, generation=run.generation)
     return with_device_problems(done, await device_problems(run, ring, run.plan.conf))
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
+from corotui.changes.config.execute.fence_standby import joins_in_standby, set_standby
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
@@ -93,7 +94,9 @@ async def ask_to_start(run: RolloutRun, nodes: Sequence[NodePlan]) -> None:
     """Raise RefusedError unless the guard lets Pacemaker start on these nodes, and HaltedError after Ctrl+C."""
     down = run.supervisor.away.union(node.name for node in nodes)
     others = [name for name in witnesses_of(run.supervisor) if name not in down]
-    if obstacle := await _ask_guard(run, Scenario(starting=_pacemaker_names(run, nodes)), Direction.RETURN, others):
+    unfenced = [node for node in nodes if joins_in_standby(run, node)]
+    scenario = Scenario(starting=_pacemaker_names(run, nodes), sets_standby=_pacemaker_names(run, unfenced))
+    if obstacle := await _ask_guard(run, scenario, Direction.RETURN, others):
         line = command("corotui", "start", *(node.name for node in nodes))
         what = f"Pacemaker was not started, because {obstacle.reason}. Fix that, and run `{line}`"
         raise RefusedError(what, changed="corosync is running on the node.")
@@ -232,9 +235,15 @@ async def start_pacemakers(
 
 
 async def _start_if_allowed(run: RolloutRun, step: str, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+    unfenced = [node for node in nodes if joins_in_standby(run, node)]
+    if unfenced and len(unfenced) < len(nodes):  # only a running Pacemaker can take their standby
+        others = await _start_if_allowed(run, step, [node for node in nodes if node not in unfenced])
+        return NodeResults({**others.by_node, **(await _start_if_allowed(run, step, unfenced)).by_node})
     try:
         await ask_to_start(run, nodes)
-    except (HaltedError, RefusedError) as error:
+        for node in unfenced:
+            await set_standby(run, node)
+    except (RefusedError, WorkError) as error:
         return NodeResults({node.name: error.for_node(node.name) for node in nodes})
     return await _run_phase(run, step, _START_PACEMAKER, nodes)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 
 from corotui.changes.config.execute.daemons import (
     confirm_ring,
@@ -59,6 +60,7 @@ async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) 
         remaining = await _verify_and_end(run, failures)
         return Outcome(RolloutStatus.UNDONE, describe_rollback(remaining, reported)), remaining
     expected = ExpectedRing(restored, run.plan.node_names, absent=run.plan.members.absent)
+    expected = replace(expected, broken_links=run.plan.broken_links)
     await restart_device(run)
     ring = await confirm_ring(run, expected, is_part=failures.failed)
     # Verify after the wait, because a daemon with another config_version exits only when it joins.

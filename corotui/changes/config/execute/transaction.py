@@ -12,6 +12,7 @@ from corotui.changes.config.directory_files import raise_if_directory_changed
 from corotui.changes.config.execute.daemons import (
     confirm_ring,
     delete_saved_packages,
+    describe_broken_links,
     is_as_planned,
     is_complete_without_unreachable,
     prepare_packages,
@@ -65,7 +66,6 @@ from corotui.changes.config.execute.run import (
 )
 from corotui.changes.config.execute.supervised_run import run_supervised
 from corotui.changes.config.execute.verification import wait_for_planned_placement
-from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.members import MemberRegistry
 from corotui.changes.config.model import Plan, ServiceChange, intent_of
 from corotui.changes.config.plan.members import with_member_changes
@@ -247,9 +247,7 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
             await wait_for_planned_placement(run)
     await remove_from_pacemaker(run, removed)
     run.end(RunState.DONE)
-    what = f"The cluster is quorate with {format_count(count, 'node')}."
-    if not ring.healthy:
-        what += f" It still lacks {format_links(run.plan.broken_links)}, as it did before the change."
+    what = f"The cluster is quorate with {format_count(count, 'node')}.{describe_broken_links(ring)}"
     return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
 
 
@@ -356,6 +354,7 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     if change.quorate:
         others = tuple(set(run.plan.node_names.values()) - {*present})
         expected = run.plan.expected_ring if is_complete else ExpectedRing(present, run.plan.node_names, absent=others)
+        expected = replace(expected, broken_links=run.plan.broken_links)
         ring = await confirm_ring(run, expected, is_part=not is_complete)
         problems = problems_by_node(ring, present)
     else:
@@ -382,6 +381,7 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
             next_step=RUN_DOCTOR,
         )
     state = f"The cluster has {count} and {quorum}." if present else "corosync is stopped on all nodes."
+    state += describe_broken_links(ring)
     done = Outcome(RolloutStatus.DONE, f"{change.title} completed. {state}", ring=ring if is_complete else None)
     return with_device_problems(done, await device_problems(run, ring, run.plan.conf), ring)
 

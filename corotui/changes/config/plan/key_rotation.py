@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.broken_links import with_broken_links
+from corotui.changes.config.plan.diagnosis import with_diagnosis
 from corotui.changes.config.plan.forecast import (
     plan_context,
     quorum_during_rollout,
@@ -55,7 +57,7 @@ async def plan_key_rotation(
     plan = build_plan(inputs, choose_service_actions(inputs), writes_key=True)
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), Rollback.AUTOMATIC)
     plan = await with_prediction(plan, shells, plan_context(plan, inputs))
-    return replace(
+    plan = replace(
         plan,
         title=f"Key rotation on {len(inputs.names)} nodes",
         summary=tuple(step_sentences(plan_steps(plan))),
@@ -66,6 +68,7 @@ async def plan_key_rotation(
             *refuse_stopped(inputs, inputs.names, "the new key"),
         ),
     )
+    return await with_diagnosis(with_broken_links(plan, inputs), shells, inputs)
 
 
 def _refuse_rotation(inputs: PlanInputs) -> Iterator[Refusal]:

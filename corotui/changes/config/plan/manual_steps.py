@@ -27,6 +27,7 @@ def find_manual_steps(node: Newcomer) -> Iterator[ManualStep]:
     """Yield the steps that are left to the operator, most urgent first."""
     yield from _fence_devices(node)
     yield from _fencing_levels(node)
+    yield from _standby(node)
     yield from _watchdog_module(node)
     yield from _quorum_device(node)
     yield from _pacemaker(node)
@@ -115,6 +116,15 @@ def _fencing_levels(node: Newcomer) -> Iterator[ManualStep]:
         what = f"The other nodes have fencing levels, but {node.name} has none. Add each level with its devices."
         line = command("stonith_admin", "--register-level", node.name, "--index", "1", "--device", "DEVICE")
         yield _step(ManualStepKind.FENCE_DEVICE, node, what, (peer, line))
+
+
+def _standby(node: Newcomer) -> Iterator[ManualStep]:
+    if node.joins_in_standby:
+        what = (
+            f"{node.name} stays in standby until it can be fenced. `corotui fencing add` ends that standby. If you set "
+            f"up the device with another tool, run `{command('corotui', 'unstandby', node.name)}`."
+        )
+        yield _step(ManualStepKind.FENCE_DEVICE, node, what)
 
 
 def _watchdog_module(node: Newcomer) -> Iterator[ManualStep]:

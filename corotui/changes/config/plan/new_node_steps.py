@@ -53,6 +53,9 @@ def start_steps(plan: Plan) -> Iterator[PlanStep]:
         manager = plan.node(setup.node).service_manager
         if setup.starts_dlm:
             yield PlanStep("Start DLM", nodes, manager.command("start", "dlm"), _NO_RISK, "stop DLM")
+        if setup.joins_in_standby:
+            what = "Until the node can be fenced, set standby"
+            yield PlanStep(what, nodes, "cibadmin --modify --scope=nodes", _NO_RISK, "delete the node from the CIB")
         if setup.starts_pacemaker:
-            risk = "Pacemaker can start resources on the node"
+            risk = _NO_RISK if setup.joins_in_standby else "Pacemaker can start resources on the node"
             yield PlanStep("Start Pacemaker", nodes, manager.command("start", "pacemaker"), risk, "stop Pacemaker")

@@ -83,6 +83,7 @@ def _plan_setup(node: Newcomer) -> NodeSetup:
         pacemaker_was_running=peers.inputs.pacemaker[node.name].running,
         starts_dlm=any("dlm" in node.inventories[name].active for name in peers.names),
         was_listed=node.was_listed,
+        joins_in_standby=node.joins_in_standby,
     )
 
 

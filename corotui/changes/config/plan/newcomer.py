@@ -22,6 +22,7 @@ from corotui.setup.prerequisites.corosync import has_pacemaker
 from corotui.setup.prerequisites.fence_agents import install_fence_agent
 from corotui.setup.prerequisites.packages import install_packages, install_service
 from corotui.stack.pacemaker.fence_edit import default_device_name
+from corotui.stack.pacemaker.fencing import CoverageGap, fence_coverage
 from corotui.stack.power.metadata import is_agent_name
 
 DEVICE_UNIT = "corosync-qdevice"
@@ -171,6 +172,23 @@ class Newcomer:
         """True if the peers use Pacemaker and corotui can set it up on the node."""
         is_available = self.has_pacemaker or bool(self.install_commands("pacemaker"))
         return bool(self.peers.with_pacemaker) and is_available and "pacemaker" not in self.inventory.masked
+
+    @cached_property
+    def joins_in_standby(self) -> bool:
+        """True if the cluster relies on fence devices, none of which covers this node.
+
+        A node that Pacemaker already knows, as after a reinstallation, is no worse off than before.
+        """
+        cib = self.peers.stack.cib
+        if cib is None or not (self.gets_pacemaker and self.peers.will_run_pacemaker):
+            return False
+        if (
+            self.name in cib.node_names.values()
+            or self.name not in self.peers.inputs.target_summary.node_names.values()
+        ):
+            return False
+        # Without any device, no resource runs anywhere.
+        return fence_coverage(cib, self.name, self.peers.stack.status).gap not in (None, CoverageGap.NO_DEVICE)
 
     @cached_property
     def password_scripts(self) -> tuple[str, ...]:

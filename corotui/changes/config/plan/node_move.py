@@ -55,13 +55,3 @@ def node_move_actions(inputs: PlanInputs, actions: ServiceActions, move: LinkMov
     """Return the actions with a reload on every member."""
     by_node = dict(actions.by_node) | dict.fromkeys(inputs.main_ring, ServiceAction.RELOAD)
     return replace(actions, by_node=by_node, order=StartOrder.TOGETHER, moved_nodes=move.nodes)
-
-
-def broken_links(inputs: PlanInputs) -> tuple[int, ...]:
-    """Return the links that are down between two members."""
-    ring = inputs.ring
-    down: set[int] = set()
-    for view in ring.nodes if ring else ():
-        if view.name in inputs.main_ring:
-            down.update(link.link for link in view.links if link.peer in inputs.main_ring and not link.connected)
-    return tuple(sorted(down))

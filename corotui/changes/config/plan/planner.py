@@ -8,7 +8,9 @@ from dataclasses import replace
 from corotui.changes.config.link_detour import DetourStage
 from corotui.changes.config.members import NO_MEMBER_REQUEST, MemberRequest
 from corotui.changes.config.model import LinkMove, Plan, PlanReport
+from corotui.changes.config.plan.broken_links import with_broken_links
 from corotui.changes.config.plan.config_version import conf_without_links, with_raised_version
+from corotui.changes.config.plan.diagnosis import needs_ring, with_diagnosis
 from corotui.changes.config.plan.forecast import quorum_during_rollout, with_impact, with_prediction
 from corotui.changes.config.plan.forgotten_nodes import check_removal, with_declaration
 from corotui.changes.config.plan.key_refusals import find_key_refusals
@@ -17,8 +19,9 @@ from corotui.changes.config.plan.link_refusals import find_link_refusals, remove
 from corotui.changes.config.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.changes.config.plan.members import MemberPlanner
 from corotui.changes.config.plan.new_nodes import query_additions
-from corotui.changes.config.plan.node_move import broken_links, node_move_actions, plan_node_move
+from corotui.changes.config.plan.node_move import node_move_actions, plan_node_move
 from corotui.changes.config.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
+from corotui.changes.config.plan.removed_nodes import find_removal_refusals
 from corotui.changes.config.plan.report import (
     DIRECTORY,
     describe_needs,
@@ -89,8 +92,9 @@ async def plan_rollout(
         inputs = replace(inputs, options=replace(options, move_resources=True))
     plan = make_plan(inputs)
     removed = removed_links(inputs, plan)
-    # A reload that keeps quorum, which is the most common change, does not need this round trip.
-    if removed or plan.link_move or plan.impact.restarted or plan.impact.quorum.effect is QuorumEffect.ABSENT:
+    is_unhealthy = plan.impact.quorum.effect is QuorumEffect.ABSENT or needs_ring(inputs)
+    # A reload of a healthy cluster, which is the most common change, does not need this round trip.
+    if removed or plan.link_move or plan.impact.restarted or is_unhealthy:
         ring = await ring_query.query_ring(shells, plan.expected_ring)
         inputs = replace(inputs, ring=ring)
         plan = make_plan(inputs)
@@ -98,6 +102,7 @@ async def plan_rollout(
             plan = replace(plan, failed_checks=(*plan.failed_checks, *find_link_refusals(inputs, ring, removed)))
     member_planner = MemberPlanner(replace(inputs, conf=plan.conf), members, former, baseline)
     plan = member_planner.complete(plan)
+    plan = replace(plan, failed_checks=(*plan.failed_checks, *find_removal_refusals(plan, inputs)))
     plan = await with_prediction(
         plan, Shells({**former_shells.by_node, **shells.by_node}), member_planner.context(plan)
     )
@@ -107,7 +112,7 @@ async def plan_rollout(
         plan = replace(plan, impact=impact, failed_checks=(*declaration.refusals, *plan.failed_checks))
     if members.absent or (member_planner.removal is not None and not inputs.main_ring):
         plan = await with_promotion_checks(plan, shells, inputs)
-    return replace(plan, options=options)
+    return replace(await with_diagnosis(plan, shells, inputs), options=options)
 
 
 def make_plan(given: PlanInputs) -> Plan:
@@ -134,8 +139,7 @@ def make_plan(given: PlanInputs) -> Plan:
         actions = node_move_actions(inputs, actions, link_move)
     plan = build_plan(inputs, actions, writes_conf=True, writes_key=True)
     plan = replace(plan, version_raise=version_raise, link_move=link_move, link_detour=link_detour)
-    if actions.moved_nodes:
-        plan = replace(plan, broken_links=broken_links(inputs))
+    plan = with_broken_links(plan, inputs, awaits_changed=not actions.moved_nodes)
     plan = with_publisher(plan, inputs)
     rollback = Rollback.NONE if inputs.options.keep_failed else Rollback.AUTOMATIC
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), rollback)

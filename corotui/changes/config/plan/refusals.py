@@ -7,6 +7,7 @@ from ipaddress import ip_address
 
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import find_device_refusals
+from corotui.changes.config.plan.tolerance import refuse_lower_tolerance
 from corotui.changes.config.proxmox.database import refuse_overwrite
 from corotui.changes.config.proxmox.refusals import find_proxmox_refusals
 from corotui.cluster.finding import RUNNING_CLUSTER, Severity
@@ -39,6 +40,7 @@ def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
         *_refuse_renaming(inputs),
         *find_absent_addresses(inputs, nodes),
         *find_device_refusals(inputs, plan),
+        *refuse_lower_tolerance(inputs),
         *_refuse_slow_nodes(inputs, nodes),
     )
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan, ServiceChange
+from corotui.changes.config.plan.broken_links import with_broken_links
+from corotui.changes.config.plan.diagnosis import with_diagnosis
 from corotui.changes.config.plan.forecast import plan_context, restart_time, with_impact, with_prediction
 from corotui.changes.config.plan.pacemaker_start import with_pacemaker_starts
 from corotui.changes.config.plan.planner import build_plan
@@ -67,7 +69,12 @@ async def plan_service_change(
     plan = make_service_plan(situation, chosen, request)
     plan = await with_prediction(plan, shells, plan_context(plan, situation.inputs))
     plan = with_remaining_partition(plan, stack_of(situation.inputs.snapshots))
-    return await with_data_checks(plan, shells, situation.inputs)
+    plan = await with_data_checks(plan, shells, situation.inputs)
+    return await with_diagnosis(plan, shells, situation.inputs, _repaired_nodes(request))
+
+
+def _repaired_nodes(request: ServiceRequest) -> list[str]:
+    return [repair.node for repair in request.repairs if repair.removes_fault]
 
 
 def make_service_plan(situation: Situation, chosen: Sequence[str], request: ServiceRequest) -> Plan:
@@ -98,9 +105,10 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
         title = added_daemons_title(plan)
     change = ServiceChange(title, request.verb, changed, present, quorate)
     plan = with_impact(replace(plan, title=title, service_change=change), inputs, quorum, Rollback.NONE)
+    plan = with_broken_links(plan, inputs, repaired=affected if request.repairs else ())
     return replace(
         plan,
-        summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, order)),
+        summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, plan)),
         warnings=(*plan.warnings, *_warnings(inputs, change, starting), *dropped_guests(plan, inputs)),
         failed_checks=(
             *refuse_overwrite(plan, inputs),
@@ -185,12 +193,13 @@ def _choose_order(ring: Ring, affected: Sequence[str], request: ServiceRequest) 
     return StartOrder.TOGETHER
 
 
-def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) -> Iterator[str]:
+def _notes(action: ServiceAction, affected: Sequence[str], plan: Plan) -> Iterator[str]:
     """Yield the notes that the plan shows for a stop or a rolling restart."""
     if action is ServiceAction.STOP and affected:
         yield "corosync will start again at the next boot if its service is enabled."
-    if order is StartOrder.ROLLING and len(affected) > 1:
-        yield "Before each restart, wait until the previous node has rejoined the cluster on all links."
+    if plan.order is StartOrder.ROLLING and len(affected) > 1:
+        links = "the links that are up now" if plan.broken_links else "all links"
+        yield f"Before each restart, wait until the previous node has rejoined the cluster on {links}."
 
 
 def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:

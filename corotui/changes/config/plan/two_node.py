@@ -27,12 +27,13 @@ def gives_up_majority(before: bytes | None, after: bytes) -> bool:
 
 def with_safe_quorum_rule(inputs: PlanInputs) -> PlanInputs:
     """Return the inputs without a proposed two_node, unless fencing would resolve a split."""
-    if not inputs.options.proposes_two_node or not _unfenceable(inputs):
+    if not inputs.options.proposes_two_node or not unfenceable_after(inputs):
         return inputs
     return replace(inputs, conf=remove_option(parse(inputs.conf), _OPTION).document.data)
 
 
-def _unfenceable(inputs: PlanInputs) -> tuple[str, ...]:
+def unfenceable_after(inputs: PlanInputs) -> tuple[str, ...]:
+    """Return the nodes of the new corosync.conf that cannot be fenced."""
     return unfenceable_nodes(stack_of(inputs.snapshots), corosync_settings(inputs.conf, inputs.target_release))
 
 
@@ -46,8 +47,9 @@ def quorum_rule_warnings(inputs: PlanInputs) -> Iterator[str]:
                 "`corotui review` checks both."
             )
     elif inputs.options.proposes_two_node:
+        names = format_list(unfenceable_after(inputs))
         yield (
-            f"two_node will not be set, because {format_list(_unfenceable(inputs))} cannot be fenced. Quorum will need "
+            f"two_node will not be set, because {names} cannot be fenced. Quorum will need "
             "both nodes, so the services stop if either node fails or is stopped. To tolerate a failure, run "
             "`corotui qdevice add HOST`, or set up fencing and then set two_node."
         )

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.diagnosis import with_diagnosis
 from corotui.changes.config.plan.forecast import plan_context, with_prediction
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.cluster.model import Cluster, InstallMethod
@@ -57,7 +58,8 @@ async def plan_upgrade(
         results = await on_each(names, lambda name: query_versions(facts[name], shells.shell(name)))
         results.raise_all()
         plan = make_upgrade_plan(situation, results.ok, request.to)
-    return await with_prediction(plan, shells, plan_context(plan, situation.inputs))
+    plan = await with_prediction(plan, shells, plan_context(plan, situation.inputs))
+    return await with_diagnosis(plan, shells, situation.inputs)
 
 
 def make_upgrade_plan(situation: Situation, versions: Mapping[str, PackageVersions], to: str = "") -> Plan:

@@ -20,7 +20,9 @@ from corotui.diagnosis.incidents.model import Incident, LoggedChange, LoggedChan
 from corotui.monitor.pacemaker_checks.failures import quotation
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
+from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.status import PacemakerStatus
+from corotui.stack.pacemaker.values import is_true, parse_boolean
 
 STOP_FAILS: Final = "stop-fails-everywhere"
 _STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -28,9 +30,12 @@ _MAX_QUOTE = 120  # characters
 
 
 def failing_stops(
-    context: DiagnosisContext, incidents: Sequence[Incident], changes: Sequence[LoggedChange]
+    context: DiagnosisContext, incidents: Sequence[Incident], changes: Sequence[LoggedChange], cib: Cib | None = None
 ) -> Iterator[Finding]:
-    """`stop-fails-everywhere`: a stop has failed on several nodes, and nothing shows that its cause is corrected."""
+    """`stop-fails-everywhere`: a stop has failed on several nodes, and nothing shows that its cause is corrected.
+
+    `cib` is the configuration with which Pacemaker will start, if that was read.
+    """
     fenced = [item for item in incidents if item.trigger.kind is TriggerKind.STOP_FAILED and item.fencings]
     if not fenced:
         return
@@ -39,6 +44,8 @@ def failing_stops(
     nodes = sorted({event.target for event in stops})
     stopped = [node.name for node in context.nodes if not node.facts.pacemaker_running]
     if len(nodes) < 2 or not stopped or _has_survived(context, resource, nodes):
+        return
+    if fenced[-1].has_worked_since or (cib is not None and not _fences_after_stop(cib, resource)):
         return
     for change in changes:
         if change.kind is LoggedChangeKind.CONFIGURATION and change.subject == resource and change.at > stops[-1].at:
@@ -66,6 +73,16 @@ def _failed_stops(incident: Incident) -> list[LogEvent]:
             if is_stop and event.ok is False and event.resource == incident.trigger.subject:
                 stops.append(event)
     return sorted(stops, key=lambda event: event.at)
+
+
+def _fences_after_stop(cib: Cib, resource: str) -> bool:
+    """True if Pacemaker would stop the resource after a failed probe, and fence the node if that fails too."""
+    if resource not in cib.resources:
+        return False
+    config = cib.config(resource)
+    if is_true(config.meta_value("maintenance")) or not parse_boolean(config.meta_value("is-managed"), default=True):
+        return False
+    return config.on_fail.get("stop", "fence").lower() == "fence"
 
 
 def _has_survived(context: DiagnosisContext, name: str, nodes: Sequence[str]) -> bool:

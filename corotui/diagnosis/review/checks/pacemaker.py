@@ -10,10 +10,11 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.review.evidence import ReviewEvidence
-from corotui.diagnosis.review.fencing import agent_delay, is_all_unmanaged
+from corotui.diagnosis.review.fencing import is_all_unmanaged
 from corotui.diagnosis.review.model import Component, FailureOutcome, FencingMethod
+from corotui.monitor.pacemaker_checks.two_node import race_finding
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.fencing import failing_devices
+from corotui.stack.pacemaker.fencing import agent_delay, failing_devices
 from corotui.stack.pacemaker.moves import move_constraints
 
 _DEFAULT_FENCING_TIMEOUT = 60
@@ -80,18 +81,7 @@ def _race(evidence: ReviewEvidence, outcomes: Sequence[FailureOutcome]) -> Itera
             times += [(item.earliest, item.latest) for item in outcome.fencing if item.method is FencingMethod.DEVICE]
     if not evidence.settings.two_node or len(times) != 2 or len({*times[0], *times[1]}) > 1:
         return
-    why = "With two_node, both nodes keep quorum when the network splits."
-    cib = evidence.cib
-    if cib is not None and cib.priority_fencing_delay:
-        why += " priority-fencing-delay has no effect while the resources on both nodes have the same total priority."
-    advice = (
-        "Set pcmk_delay_max on the devices, or different values of pcmk_delay_base. priority-fencing-delay works only "
-        "if a resource has a priority."
-    )
-    what = "No delay favors one node, so the two nodes can fence each other at the same time."
-    yield Finding(
-        Severity.WARNING, "fence-race", what, why=why, remedies=(Remedy("add a delay", manual=advice),), basis=SEEN
-    )
+    yield race_finding(Severity.WARNING, evidence.cib)
 
 
 def _timeouts(evidence: ReviewEvidence, cib: Cib) -> Iterator[Finding]:
