@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.changes.actions.requests import StandbyRequest
 from corotui.changes.fence_devices.form import FenceForm
 from corotui.changes.fence_devices.requests import AddDevicesRequest, InstallAgentRequest, RemoveDevicesRequest
 from corotui.cluster.finding import Severity
@@ -179,6 +180,14 @@ async def test_interrupted_change_can_be_recovered(keys: tuple[str, ...], undo: 
     async with console(fencing_states.interrupted()) as ui:
         await ui.press(*keys, "y")
         assert ("recover", undo) in ui.workflow.calls
+
+
+async def test_enter_ends_the_standby_of_a_new_node_that_can_be_fenced() -> None:
+    waiting = replace(CIB, awaiting_fencing=("node3",))
+    assert main_action(checked(fencing_states.unreachable(), waiting)).kind is NextActionKind.CHECK_DEVICES
+    async with console(checked(cib=waiting)) as ui:
+        await ui.press("enter", "y")
+        assert ("action", StandbyRequest(("node3",), is_on=False)) in ui.workflow.calls
 
 
 def test_enter_adds_a_device_for_a_node_that_has_none() -> None:

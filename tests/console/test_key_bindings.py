@@ -11,6 +11,7 @@ import pytest
 from textual import events
 
 from corotui.changes.config.model import Plan
+from corotui.changes.quorum_device.request import Algorithm, AlgorithmNeededError
 from corotui.cluster.events import Note
 from corotui.cluster.model import InstallMethod
 from corotui.console import background
@@ -160,6 +161,25 @@ async def test_cluster_node_is_rejected_as_qnetd_host() -> None:
         await ui.press("v", *"10.77.0.1", "enter")
         assert ui.app.screen.problem
         assert "plan_device" not in ui.called
+
+
+@pytest.mark.parametrize(("key", "algorithms"), [("a", [None, Algorithm.LMS]), ("n", [None]), ("enter", [None])])
+async def test_algorithm_that_lowers_the_tolerance_needs_its_own_key(monkeypatch, key, algorithms) -> None:
+    async with console(console_states.ring()) as ui:
+        plan = ui.workflow.qdevice.plan
+        requested = []
+
+        async def plan_if_chosen(request):
+            requested.append(request.algorithm)
+            if request.algorithm is None:
+                raise AlgorithmNeededError("No node could fail.", Algorithm.LMS, next_step="", codes=())
+            return await plan(request)
+
+        monkeypatch.setattr(type(ui.workflow.qdevice), "plan", staticmethod(plan_if_chosen))
+        await ui.press("v", *"arbiter", "enter")
+        assert "No node could fail." in ui.words
+        await ui.press(key)
+        assert requested == algorithms
 
 
 async def test_ring_menu_offers_stop_and_restart() -> None:

@@ -9,7 +9,8 @@ import pytest
 
 from corotui.engine.predict.prediction import Predictor
 from tests.support.simulation.cluster import QUORUM_LOSS
-from tests.support.simulation.layouts import LAYOUTS, start_cluster
+from tests.support.simulation.driver import Start
+from tests.support.simulation.layouts import ARBITER, LAYOUTS, start_cluster
 from tests.support.simulation.node import COROSYNC, PACEMAKER
 from tests.support.simulation.programs import Job
 from tests.support.simulation.scenarios import run_safely
@@ -250,3 +251,11 @@ def test_switchover_that_could_not_be_observed_is_not_passed_over() -> None:
 def test_change_that_ends_early_without_seeing_the_services_hides_no_outage(name: str) -> None:
     run = run_safely(f"{name}/recover+30")
     assert run.cluster.ended_outages[-1][1] > run.workstation.invocations[0].began
+
+
+def test_three_nodes_get_a_quorum_device_only_with_a_chosen_algorithm(start: Start) -> None:
+    driver = start("corosync")
+    driver.accept(f"qdevice add {ARBITER}", code=4)
+    assert b"device {" not in driver.directory.read_conf()
+    driver.run("qdevice", "add", ARBITER, "--algorithm", "lms", "--yes")
+    assert b"algorithm: lms" in driver.directory.read_conf()
