@@ -277,8 +277,12 @@ async def test_fence_device_that_misses_new_node_is_listed(
 ) -> None:
     cluster.on_peers(CIB, cib(devices))
     plan = await cluster.plan()
-    assert kinds(plan) == ([ManualStepKind.FENCE_DEVICE] if command_end else [])
-    assert all(step.commands[0].command.endswith(command_end) for step in plan.additions.manual_steps)
+    assert plan.additions.setup_of("node3").joins_in_standby is bool(command_end)
+    assert kinds(plan) == ([ManualStepKind.FENCE_DEVICE] * 2 if command_end else [])
+    if command_end:
+        edit, standby = plan.additions.manual_steps
+        assert edit.commands[0].command.endswith(command_end)
+        assert "corotui unstandby node3" in standby.what
 
 
 async def test_new_node_gets_fence_agent_and_password_scripts(
@@ -294,7 +298,8 @@ async def test_new_node_gets_fence_agent_and_password_scripts(
 
     cluster.new.install("fence_x", "")
     plan = await cluster.plan()
-    assert [(step.kind, step.commands) for step in plan.additions.manual_steps] == [(ManualStepKind.FENCE_DEVICE, ())]
+    steps = [(step.kind, step.commands) for step in plan.additions.manual_steps]
+    assert steps == [(ManualStepKind.FENCE_DEVICE, ())] * 2  # the device, and the end of the standby
     cluster.on_peers(CIB, cib())  # the fake machines cannot simulate devices
     assert (await cluster.machines.apply(await cluster.plan())).status is RolloutStatus.DONE
     assert (cluster.new.path(path).read_text(), cluster.new.path(path).stat().st_mode & 0o777) == (
