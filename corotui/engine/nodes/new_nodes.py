@@ -140,6 +140,11 @@ class Additions:
     manual_steps: tuple[ManualStep, ...] = ()
     refusals: tuple[Refusal, ...] = ()
 
+    @property
+    def in_standby(self) -> tuple[str, ...]:
+        """The new nodes that join in standby."""
+        return tuple(setup.node for setup in self.setups if setup.joins_in_standby)
+
     def setup_of(self, node: str) -> NodeSetup:
         """Return the set-up of a node. It is empty if the node is not new or needs nothing."""
         return next((setup for setup in self.setups if setup.node == node), NodeSetup(node))

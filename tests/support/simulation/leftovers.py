@@ -43,11 +43,12 @@ def find_leftovers(cluster: SimulatedCluster, layout: Layout) -> Iterator[Leftov
         yield Leftover("maintenance")
     if cib.devices() and cib.option("stonith-enabled") == "false":
         yield Leftover("fencing")
-    for name, record in cib.nodes.items():
-        if "standby" in record.permanent | record.transient:
-            yield Leftover("standby", name)
     reference = cluster.nodes["node2"]  # no change removes it
     settings = corosync.settings_of(reference.read(CONF_PATH))
+    for name, record in cib.nodes.items():
+        awaits_device = name == layout.spare and name in settings.names and layout.has_devices  # as it is meant to
+        if "standby" in record.permanent | record.transient and not awaits_device:
+            yield Leftover("standby", name)
     units = {COROSYNC: True, PACEMAKER: bool(layout.resources), QDEVICE: bool(settings.device_votes)}
     for node in map(cluster.nodes.get, settings.names):
         if any(is_needed and unit not in node.units for unit, is_needed in units.items()):

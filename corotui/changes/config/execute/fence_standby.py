@@ -16,7 +16,7 @@ _COMMAND_LIMIT = 45.0  # seconds; cibadmin waits for 30 s
 
 
 def joins_in_standby(run: RolloutRun, node: NodePlan) -> bool:
-    return not run.is_rolling_back and run.plan.additions.setup_of(node.name).joins_in_standby
+    return not run.is_rolling_back and node.name in run.plan.additions.in_standby
 
 
 async def set_standby(run: RolloutRun, node: NodePlan) -> None:

@@ -158,5 +158,5 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
         ring=inputs.ring,
         quorate_members=tuple(name for name in inputs.in_ring if was_quorate and name in inputs.main_ring),
         ready_commands=inputs.cluster.ready_commands,
-        join_in_standby=tuple(setup.node for setup in plan.additions.setups if setup.joins_in_standby),
+        join_in_standby=plan.additions.in_standby,
     )

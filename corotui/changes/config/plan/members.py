@@ -517,6 +517,8 @@ def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
             f"The change is pending for {format_list(members.absent)}. Run `corotui apply` when all nodes are "
             "reachable."
         )
+    if plan.additions.in_standby:
+        parts.append(f"Put {format_list(plan.additions.in_standby)} in standby until it can be fenced.")
     manual_steps = plan.additions.manual_steps
     if manual_steps:
         names = format_list(list(dict.fromkeys(step.node for step in manual_steps)))

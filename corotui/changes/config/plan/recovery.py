@@ -38,7 +38,7 @@ def finishing_impact(
     failed = {node.name for node in plan.nodes if node.service_action in STARTS and _is_stopped(node.name, snapshots)}
     pending = [node for node in plan.nodes if node.name not in finished or node.name in failed]
     change = plan.service_change
-    return _impact(
+    work = _impact(
         pending,
         [node for node in plan.nodes if node.starts_daemons],
         plan.order,
@@ -51,6 +51,7 @@ def finishing_impact(
         reloads=any(node.service_action is ServiceAction.RELOAD for node in pending),
         rollback=plan_rollback(plan),
     )
+    return work._replace(context=replace(work.context, join_in_standby=plan.additions.in_standby))
 
 
 def _is_stopped(name: str, snapshots: Mapping[str, NodeSnapshot]) -> bool:
