@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from corotui.changes.config.plan import diagnosis
 from corotui.changes.config.plan.diagnosis import needs_ring, with_diagnosis
 from corotui.changes.config.plan.removed_nodes import find_removal_refusals, refuse_parameters
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.cluster.basis import REPORTED
-from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
+from corotui.cluster.finding import SPLIT_BRAIN, Finding, Remedy, Severity
 from corotui.diagnosis.incidents import live
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.engine.approve.approval import is_dangerous, required_flags
@@ -29,8 +30,10 @@ from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.model import Disk
 from corotui.stack.logs.model import LogSet
 from corotui.stack.pacemaker.cib_xml import parse_cib
+from corotui.stack.pacemaker.resource import Resource
+from corotui.workflow.fix_plan import without_fixed_errors
 from tests.support.cibs import ban, cib, device, primitive
-from tests.support.incident_logs import log_set
+from tests.support.incident_logs import START, log_set
 from tests.support.rollout.plan_builder import CONF, NAMES, codes, facts, inputs_of, planned, ring_conf, with_device
 from tests.support.stacks import PAIR, POWER, cluster, ring_of, service
 
@@ -101,6 +104,25 @@ async def test_start_is_allowed_once_pacemaker_would_not_stop_the_resource(logs,
 async def test_later_success_on_a_failed_node_ends_the_refusal(logs, later, refused):
     logs.return_value = report_of(FAILED_STOPS, f"4000 a controld Result of {later}")
     assert bool(codes(await diagnosed(cluster(stopped=NAMES, cib=config()), "start"))) is refused
+
+
+def fencing_of_node2(at):
+    return f"""
+    {at} a schedulerd Cluster node node2 will be fenced: fs failed there
+    {at + 2} a fenced Operation 'reboot' targeting node2 by a for pacemaker-controld.7@a: OK (complete)
+    """
+
+
+@pytest.mark.parametrize(("node", "expected"), [("node2", ["fencing-loop"]), ("node3", [])])
+async def test_node_in_a_fencing_loop_starts_only_after_the_doctors_fix(logs, monkeypatch, node, expected):
+    logs.return_value = report_of(fencing_of_node2(0), fencing_of_node2(200))
+    monkeypatch.setattr(diagnosis, "time", Mock(time=lambda: START + 230))
+    snapshots = cluster(stopped=("node2", "node3"), cib=config(), resources=(Resource("fs"),))
+    plan = await diagnosed(snapshots, "start", node)
+    assert [check.code for check in plan.failed_checks] == expected
+    assert all("corotui doctor --fix fencing-loop" in check.next_step for check in plan.failed_checks)
+    hold = Finding(Severity.ERROR, "fencing-loop", "", remedies=(Remedy("hold", "node1", ("true",)),), basis=REPORTED)
+    assert without_fixed_errors(plan, [hold]).failed_checks == ()
 
 
 @pytest.mark.parametrize("verb", ["start", "stop", "restart"])

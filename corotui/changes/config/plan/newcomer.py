@@ -182,10 +182,8 @@ class Newcomer:
         cib = self.peers.stack.cib
         if cib is None or not (self.gets_pacemaker and self.peers.will_run_pacemaker):
             return False
-        if (
-            self.name in cib.node_names.values()
-            or self.name not in self.peers.inputs.target_summary.node_names.values()
-        ):
+        has_id = self.name in self.peers.inputs.target_summary.node_names.values()  # the CIB's entry needs one
+        if self.name in cib.node_names.values() or not has_id:
             return False
         # Without any device, no resource runs anywhere.
         return fence_coverage(cib, self.name, self.peers.stack.status).gap not in (None, CoverageGap.NO_DEVICE)
