@@ -7,10 +7,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from corotui.changes.config.execute.daemons import describe_broken_links
 from corotui.changes.config.plan import diagnosis
 from corotui.changes.config.plan.diagnosis import needs_ring, with_diagnosis
 from corotui.changes.config.plan.removed_nodes import find_removal_refusals, refuse_parameters
 from corotui.changes.config.plan.services import make_service_plan
+from corotui.cli.outcome import exit_code
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Remedy, Severity
 from corotui.diagnosis.incidents import live
@@ -18,11 +20,14 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.engine.approve.approval import is_dangerous, required_flags
 from corotui.engine.approve.plan_text import describe_plan
 from corotui.engine.nodes.snapshot import parse_snapshot
+from corotui.engine.outcome import Outcome
 from corotui.engine.predict.impact import ServiceEffect, ServiceImpact
 from corotui.engine.predict.impact_text import NO_INTERRUPTION
 from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import Repair, ServiceRequest
+from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
+from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import LinkView
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
@@ -185,6 +190,13 @@ def test_plan_names_a_link_that_is_down_and_does_not_wait_for_it():
         assert plan.expected_ring.broken_links == (1,)
         assert plan.warnings[-1].startswith("Link 1 is down on node2.")
         assert not any("all links" in sentence for sentence in plan.summary)
+
+
+@pytest.mark.parametrize(("broken", "code"), [((1,), 0), ((), 1)])
+def test_change_succeeds_without_a_link_only_if_its_plan_has_named_it(broken, code):
+    ring = replace(without_link(cluster(), "node2"), expected=ExpectedRing(NAMES, broken_links=broken))
+    assert exit_code(Outcome(RolloutStatus.DONE, "", ring=ring)) == code
+    assert ("link 1" in describe_broken_links(ring)) is bool(broken)
 
 
 def test_link_of_a_stopped_node_or_of_a_repaired_node_is_awaited():
