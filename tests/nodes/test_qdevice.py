@@ -129,7 +129,8 @@ def test_adding_and_removing_quorum_device_keeps_quorum(three_nodes: PracticeClu
     plan = printed_plan(done)
     assert plan["algorithm"] == "lms"
     assert numbers_in(plan["quorum"][0]) >= {1, 2, 3}  # before: 2 of 3 votes are required, and 1 node may fail
-    assert numbers_in(plan["quorum"][-1]) >= {2, 3, 5}  # after: 3 of 5 votes are required, and 2 nodes may fail
+    assert numbers_in(plan["quorum"][-2]) >= {2, 3, 5}  # after: 3 of 5 votes are required, and 2 nodes may fail
+    assert "no node can fail" in plan["quorum"][-1]  # while the device is down
     for node in practice.nodes:
         found = quorum_status(practice, node.name)
         assert (found["Total votes"], "Qdevice" in found["Flags"].split()) == ("5", True)
