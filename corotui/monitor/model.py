@@ -314,6 +314,13 @@ class Ring:
     """The results of the operator's checks. A service that is not started has none."""
 
     @property
+    def is_left_in_maintenance(self) -> bool:
+        """True if an interrupted change has set maintenance mode, and the mode is still on."""
+        if self.change is None or self.change.is_running or not self.change.holds_maintenance:
+            return False
+        return self.pacemaker is not None and self.pacemaker.maintenance
+
+    @property
     def unreachable(self) -> tuple[str, ...]:
         """The nodes that are unreachable over SSH, except `unchecked`."""
         return tuple(view.name for view in self.nodes if not view.reachable and view.name not in self.unchecked)

@@ -45,9 +45,11 @@ from corotui.engine.approve.conflicts import ANY_CHANGE
 from corotui.engine.change import guard_without_journal
 from corotui.engine.guard import CHECK_FAILED, GuardedStep
 from corotui.engine.nodes.snapshot import take_snapshot
+from corotui.engine.observe.waits import Waits
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.inputs import is_proxmox
 from corotui.engine.predict.situation import take_situation
+from corotui.engine.probing import probe_before_managing
 from corotui.engine.requests import ConfRequest
 from corotui.engine.status import RolloutStatus
 from corotui.engine.step_effect import LiveCluster
@@ -288,7 +290,7 @@ class Fixes(Operations):
         needed = [self._node_of(remedy) for remedy in remedies]
         situation = await take_situation(shells, state.cluster, state.conf, state.facts, needed)
         sources = other_sources(self.directory, state.cluster)
-        return await forecast_fix(remedies, situation, shells, state.evidence, sources)
+        return await forecast_fix(remedies, situation, shells, sources)
 
     async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
@@ -420,8 +422,11 @@ class Fixes(Operations):
         """Raise RefusedError unless the guard lets the remedies change Pacemaker's settings."""
         plan = approved.plan
         guard = guard_without_journal(approved, runnable_ready_commands(self.directory.path, self.state.cluster))
-        cluster = LiveCluster(await self.shells.open(), plan.assumed, list(plan.assumed.pacemaker_names))
-        guard.admit(await guard.check(GuardedStep(scenario_of(plan.remedies)), cluster))
+        site = self.shells.site(await self.shells.open())
+        scenario = scenario_of(plan.remedies)
+        await probe_before_managing(scenario, plan.impact, plan.assumed, site.shells, Waits(site.report, site.stop))
+        cluster = LiveCluster(site.shells, plan.assumed, list(plan.assumed.pacemaker_names))
+        guard.admit(await guard.check(GuardedStep(scenario), cluster))
 
     async def _plan_again(self, plan: FixPlan) -> FixPlan:
         if plan.kind is FixKind.SETUP:

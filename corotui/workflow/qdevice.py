@@ -245,6 +245,7 @@ class Qdevice(Operations):
             async with lock_nodes(Shells({host.name: qnetd}), holder):
                 await execute.prepare(run, qnetd, host, plan, self.state.facts)
                 await execute.make_certificates(run, qnetd, plan.cluster_name, cluster_addresses(self.state.facts))
+            await execute.arm_timers(run.shells)
 
     async def _activate_device(self, run: JournaledRun, approved: Approved[QdevicePlan]) -> Ring:
         plan = approved.plan

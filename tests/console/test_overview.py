@@ -23,6 +23,7 @@ from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
+from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
 from corotui.monitor.overview.client_impact import describe_impact
@@ -421,3 +422,26 @@ async def test_disabled_address_is_shown_before_an_instability_that_is_over() ->
     ]
     async with console(replace(state, ring=ring)) as ui:
         assert describe_disabled_addresses(ring) in ui.text
+
+
+def test_cell_in_maintenance_mode_shows_only_what_was_last_seen() -> None:
+    (row,) = make_overview(overviews.with_services(DB, maintenance=True).ring).rows
+    (primary,) = (cell for cell in row.cells.values() if cell.state is InstanceState.PROMOTED)
+    texts = [render_cell(primary, width).plain[2:] for width in (24, 13)]
+    assert texts == ["last seen primary", "was primary"]
+    assert all(cell.is_stale for cell in row.cells.values())
+
+
+def test_only_the_cells_of_a_node_in_maintenance_are_stale() -> None:
+    state = overviews.with_services(DB, nodes=(replace(NODES[0], maintenance=True), *NODES[1:]))
+    (row,) = make_overview(state.ring).rows
+    assert [name for name, cell in row.cells.items() if cell.is_stale] == ["node1"]
+
+
+@pytest.mark.parametrize(("is_on", "is_running"), [(True, False), (False, False), (True, True)])
+def test_header_begins_with_the_maintenance_mode_of_an_interrupted_change(is_on: bool, is_running: bool) -> None:
+    state = overviews.with_services(replace(DB, promoted=()), maintenance=is_on)
+    change = UnfinishedChange("Restart", NOW, "", is_running, holds_maintenance=True)
+    header = render_header(replace(state, ring=replace(state.ring, change=change)), RenderContext(120, NOW))
+    assert ("✗ maintenance mode is left on" in header.plain) is (is_on and not is_running)
+    assert "pgsql has no primary" in header.plain

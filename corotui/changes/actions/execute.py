@@ -20,6 +20,7 @@ from corotui.engine.kind import as_recovered
 from corotui.engine.observe.probe import CLIENT_LIMIT, Prober, probing, with_probe_result
 from corotui.engine.observe.waits import HaltedError, Waits
 from corotui.engine.outcome import Outcome
+from corotui.engine.probing import probe_before_managing
 from corotui.engine.record.journal import RunState
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
@@ -39,6 +40,7 @@ async def execute_action(
         return Outcome(RolloutStatus.NOTHING, f"{plan.result} Nothing was changed.")
 
     async def work(change: LockedChange) -> Ending:
+        await _probe_stale_instances(plan, site)
         steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
         run = ActionRun(plan, steps, change.guard, site.stop)
         outcome = await run.run()
@@ -55,6 +57,12 @@ async def execute_action(
         return await run_change(
             approved, plan_again, site, work, reason=plan.request.command, nodes=site.shells.ok, intent=intent
         )
+
+
+async def _probe_stale_instances(plan: ActionPlan, site: Site) -> None:
+    if plan.steps:
+        waits = Waits(site.report, site.stop)
+        await probe_before_managing(plan.steps[0].scenario, plan.impact, plan.assumed, site.shells, waits)
 
 
 async def _with_client(outcome: Outcome, prober: Prober, site: Site) -> Outcome:
@@ -76,6 +84,7 @@ async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:
     plan = recovery.rest
     assert isinstance(plan, ActionPlan)
     success = RunState.UNDONE if recovery.undo else RunState.DONE
+    await _probe_stale_instances(plan, change.site)
     steps = await change.resume()
     if not plan.steps:
         return Ending(as_recovered(Outcome(RolloutStatus.DONE, plan.result), recovery), success)

@@ -25,7 +25,7 @@ from corotui.engine.predict.takeovers import refuse_scale_out
 from corotui.stack.pacemaker.addresses import ADDRESS_STAYS
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.moves import MoveConstraint, move_constraints, watched_fail_counts
+from corotui.stack.pacemaker.moves import MoveConstraint, lifetime_of, move_constraints, watched_fail_counts
 from corotui.stack.pacemaker.placement import constraint_subject, hosts_of, instance_node, leading_resource
 from corotui.stack.pacemaker.redundancy import successors
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
@@ -125,8 +125,9 @@ class Move:
         if self.request.service not in (name, short_name(name), *self.resource.parents):
             warnings = (f"{self.request.service} is a part of the service {name}, which moves as a whole.",)
         if any(constraint.is_ban for constraint in change.adds_constraints):
+            seconds = lifetime_of(self.sample.cib, constraint_subject(self.service))
             warnings += (
-                f"The move will ban {name} from {source}. If corotui is killed, run `corotui recover` to lift it.",
+                f"The move will ban {name} from {source}. If corotui is killed, the ban ends within {seconds:.0f} s.",
             )
         subject = constraint_subject(self.service)
         return ActionPlan(

@@ -25,6 +25,7 @@ from corotui.changes.actions.target import interrupted_setback
 from corotui.classes import dataclass
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
+from corotui.engine.predict.actual_state import AS_RECORDED, ActualState, read_actual_state
 from corotui.engine.predict.data import data_impacts, with_replicas_of
 from corotui.engine.predict.expectation import Expectation, placements_of
 from corotui.engine.predict.impact import Impact, Rollback, ServiceEffect
@@ -42,6 +43,7 @@ from corotui.monitor.services.client_probe import configured_probe
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.commands import scenario_commands
+from corotui.stack.pacemaker.data_loss import worst_data_impacts
 from corotui.stack.pacemaker.placement import settled_scores
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import Simulate, Simulation, simulate
@@ -55,6 +57,7 @@ class Forecast:
     plan: ActionPlan
     simulations: tuple[Simulation, ...] = ()
     risks: tuple[StackRisk, ...] = ()
+    actual: ActualState = AS_RECORDED
 
 
 Forecaster = Callable[[Sample, Simulate], Awaitable[Forecast]]
@@ -85,10 +88,17 @@ async def plan_with(
     sample = await read_sample(situation, predictor, shells, patience, has_target_failed)
     if isinstance(sample, Refusal):
         return ActionPlan(request, failed_checks=(sample,))
+    actual = AS_RECORDED
+    risks: tuple[StackRisk, ...] = ()
     if not (isinstance(request, MaintenanceRequest) and request.is_on):  # a hung database must not delay that
+        try:
+            actual, sample = await read_actual_state(_end_of_maintenance(request, sample), sample, shells)
+        except WorkError as error:
+            risks = (failed_simulation(sample.state.asked, error),)
         sample = await sample.with_replication(shells, sample.pacemaker_names)
     shell = shells.shell(sample.state.asked)
     forecast = await forecaster(sample, partial(simulate, shell))
+    forecast = replace(forecast, risks=(*forecast.risks, *risks, *actual.risks), actual=actual)
     if not forecast.plan.steps:
         return forecast.plan
     if address := forecast.plan.steps[0].scenario.adds_address:
@@ -100,6 +110,12 @@ async def plan_with(
     plan = with_impact(forecast, sample, predictor)
     inputs = situation.inputs
     return replace(plan, expected_ring=expected_ring(inputs.cluster.nodes, inputs.conf, inputs.target_release))
+
+
+def _end_of_maintenance(request: ActionRequest, sample: Sample) -> Scenario:
+    """Return the scenario of a request that ends a maintenance mode; otherwise one that changes nothing."""
+    steps = plan_maintenance(request, sample).steps if isinstance(request, MaintenanceRequest) else ()
+    return steps[0].scenario if steps else Scenario()
 
 
 async def forecast_action(request: ActionRequest, sample: Sample, run_scheduler: Simulate) -> Forecast:
@@ -191,7 +207,8 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
     simulations = with_replicas_of(sample.state, forecast.simulations)
     state = sample.state
     steps = plan.steps
-    warnings = [*plan.warnings, *_cluster_warnings(state)]
+    actual = forecast.actual
+    warnings = [*plan.warnings, *actual.warnings, *_cluster_warnings(state)]
     failing = locked_out(simulations) if simulations else frozenset()
     if simulations:
         is_uncertain = has_election(simulations) or any(simulation.probed for simulation in simulations)
@@ -201,12 +218,13 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
         expectations = [Expectation(placements_of(item.after, failing), is_exact, item.outages) for item in simulations]
         steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))
         warnings += agent_warnings(simulations)
+        data = () if plan.is_continuation else data_impacts(simulations, predictor.context.ready_commands)
         prediction = Prediction(
             tuple(action for simulation in simulations for action in simulation.actions),
             expectations[-1],
             risks=(*forecast.risks, *takeover_risks(sample.cib.config, simulations)),
             services=simulated_impacts([Stage()] * len(simulations), simulations),
-            data=() if plan.is_continuation else data_impacts(simulations, predictor.context.ready_commands),
+            data=worst_data_impacts((*actual.data_impacts(simulations[0]), *data)),
         )
         impact = predictor.impact_with(prediction)
     else:
@@ -214,7 +232,7 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
     if plan.moved_resource:
         impact = replace(impact, rollback=Rollback.CONSTRAINT)
     commands = [line for step in steps for line in scenario_commands(step.scenario, sample.cib, time.time())]
-    assumed = replace(predictor.assumptions(impact), expected_failures=failing)
+    assumed = replace(predictor.assumptions(impact), expected_failures=failing | actual.failures, stale=actual.probes)
     repairs = [f"{resource} needs a repair on {node}; see `corotui doctor`." for resource, node in sorted(failing)]
     return replace(
         plan,

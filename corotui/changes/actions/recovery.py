@@ -13,7 +13,7 @@ from corotui.changes.actions.model import APPLIED, CHANGE, ActionPlan, ActionSte
 from corotui.changes.actions.move import release_step
 from corotui.changes.actions.planner import Forecast, forecast_action, forecast_steps, plan_with
 from corotui.changes.actions.record import ActionRecord
-from corotui.changes.actions.requests import MoveRequest
+from corotui.changes.actions.requests import MaintenanceRequest, MoveRequest
 from corotui.changes.actions.target import interrupted_setback
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.approve.refusal import Refusal
@@ -22,7 +22,7 @@ from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.situation import Situation
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import removal_command
-from corotui.stack.pacemaker.moves import MOVE_LIFETIME, MoveConstraint, move_constraints
+from corotui.stack.pacemaker.moves import MoveConstraint, move_constraints
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import Simulate
 
@@ -37,9 +37,10 @@ async def plan_action_recovery(
 ) -> RecoveryPlan:
     """Return the plan that finishes the action or, with `undo`, reverts it. Changes nothing."""
     forecaster = partial(forecast_recovery, action, undo)
-    plan = await plan_with(
-        forecaster, action.record.request, situation, shells, _PATIENCE, action.record.moved_resource
-    )
+    request = action.record.request
+    if undo and isinstance(action.record.inverse, MaintenanceRequest):
+        request = action.record.inverse  # it decides whether the resources are checked
+    plan = await plan_with(forecaster, request, situation, shells, _PATIENCE, action.record.moved_resource)
     other = _FINISH_INSTEAD if undo else _CLOSE_INSTEAD
     return RecoveryPlan(
         RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH,
@@ -114,6 +115,6 @@ def describe_abandoned(action: ActionRecord) -> str:
     preference = MoveConstraint(action.moved_resource, "").name
     ban = MoveConstraint(action.moved_resource, "", is_ban=True).name
     return (
-        f"a constraint may be left, which loses its effect {MOVE_LIFETIME // 60} minutes after the move began; remove "
-        f"it with `{removal_command(preference)}`, and likewise {ban} if that exists"
+        "a constraint may be left, which loses its effect within minutes of the interruption; "
+        f"remove it with `{removal_command(preference)}`, and likewise {ban} if that exists"
     )

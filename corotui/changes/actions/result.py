@@ -23,7 +23,6 @@ from corotui.engine.predict.impact import ServiceEffect
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NOTHING_CHANGED, CorotuiError
 from corotui.stack.pacemaker.cib_xml import CibCopy
-from corotui.stack.pacemaker.moves import MOVE_LIFETIME
 from corotui.stack.pacemaker.placement import constraint_subject, describe_place, hosts_of
 from corotui.stack.pacemaker.resource_config import ExitCode
 from corotui.stack.pacemaker.scenario import Scenario
@@ -199,8 +198,7 @@ def _describe_places(plan: ActionPlan, result: ActionResult) -> Iterator[str]:
 def _describe_setting(plan: ActionPlan, result: ActionResult) -> str:
     """Return what is left of an action that has not ended as planned."""
     if plan.moved_resource and result.needs_recovery:
-        minutes = MOVE_LIFETIME // 60
-        return f"The temporary constraint was not removed. It loses its effect {minutes} minutes after the move began."
+        return "The temporary constraint was not removed. It will lose its effect within minutes."
     if plan.moved_resource:
         return "No constraint is left."
     if result.errors:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from corotui.changes.actions.lease import MoveLease
 from corotui.changes.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
 from corotui.changes.actions.requests import MaintenanceRequest
 from corotui.changes.actions.result import (
@@ -38,7 +39,7 @@ from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.ssh.fanout import StopRequest, attempts
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.commands import scenario_commands
-from corotui.stack.pacemaker.moves import MoveConstraint
+from corotui.stack.pacemaker.moves import MoveConstraint, lifetime_of, move_constraints, read_expiries
 from corotui.stack.pacemaker.placement import constraint_subject, hosts_of
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status import Pacemaker
@@ -72,6 +73,7 @@ class ActionRun:
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        self._lease = MoveLease(self._supervisor.shells, lambda: self._nodes)
         self._is_blind = False  # True if the last query has failed
         self._result = ActionResult()
         self._before = History()
@@ -98,11 +100,14 @@ class ActionRun:
         supervisor = self._supervisor
         if isinstance(self._plan.request, MaintenanceRequest):
             await supervisor.expect_maintenance(None)
-        async with supervisor.watching():
+        async with supervisor.watching(), self._lease.renewing():
             cib = await self._check_cluster()
             if cib is not None:
                 self._target = MoveTarget.of_plan(self._plan, cib)
                 self._is_pinned = self._target is not None
+                if self._plan.is_continuation and not self._plan.gives_up:
+                    earlier = move_constraints(cib.config, self._plan.moved_resource)
+                    self._lease.hold(read_expiries(cib, earlier), lifetime_of(cib, self._plan.moved_resource))
                 for step in self._plan.steps:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
@@ -136,6 +141,15 @@ class ActionRun:
         if self._result.has_changed and supervisor.last is not None:
             preferred = {supervisor.last.state.asked}  # a connection that drops packets takes long to fail
         return sorted(supervisor.assumed.pacemaker_names, key=lambda name: (name in avoided, name not in preferred))
+
+    @property
+    def _clock_sources(self) -> list[str]:
+        """The nodes for the first query. For a move, the DC is first."""
+        assumed = self._supervisor.assumed
+        if not self._plan.moved_resource or assumed.pacemaker is None:
+            return self._nodes
+        controller = assumed.own_name(assumed.pacemaker.dc)
+        return sorted(self._nodes, key=lambda name: name != controller)
 
     async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         """Wait for `work`. While a move has constraints, `_watch_interruption` handles the first Ctrl+C."""
@@ -183,7 +197,9 @@ class ActionRun:
         return supervisor.last.cib
 
     async def _read_start(self) -> None:
-        self._before = await read_first_history(self._supervisor.shells, self._nodes)
+        self._before = await read_first_history(self._supervisor.shells, self._clock_sources)
+        if self._before.node_time:
+            self._lease.set_clock(self._before.node_time)
         # The constraints of a move expire, so a refusal to remove them would only delay their end.
         if not self._plan.is_continuation:
             cluster = LiveCluster(self._supervisor.shells, self._supervisor.assumed, self._nodes)
@@ -194,10 +210,12 @@ class ActionRun:
         steps = self._steps
         if step.name == RELEASE and not await self._may_release(step):
             self._result.needs_recovery = True
+            self._lease.release()
             await self._lift_ban(step, cib)
             return
         if step.name == RELEASE:
             self._is_pinned = False
+            self._lease.release()
         steps.report_step(step.name, ProgressState.RUNNING)
         try:
             await self._run_commands(step, cib)
@@ -271,7 +289,11 @@ class ActionRun:
 
     async def _run_commands(self, step: ActionStep, cib: CibCopy) -> None:
         """Run the commands of a step. Only the removal of constraints is repeated on other nodes after an error."""
-        lines = list(scenario_commands(step.scenario, cib, self._before.node_time or time.time()))
+        now = self._lease.now
+        lines = list(scenario_commands(step.scenario, cib, now))
+        if constraints := step.scenario.adds_constraints:
+            lifetime = lifetime_of(cib, self._plan.moved_resource)
+            self._lease.hold([constraint.expiry(now, lifetime) for constraint in constraints], lifetime)
         nodes = self._nodes if step.name == RELEASE else self._nodes[:1]
         failure: CorotuiError = WorkError("No node with Pacemaker is reachable", changed="")
         for name in nodes:

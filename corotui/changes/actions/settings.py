@@ -19,10 +19,6 @@ from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.pacemaker.switches import MAINTENANCE, STANDBY, is_switched_on
 
 _NOT_RECOVERED = "Pacemaker does not monitor or recover resources in maintenance mode."
-_ASSUMES_NO_CHANGE = (
-    "The prediction uses Pacemaker's last results. A resource that has failed or was changed by hand during the "
-    "maintenance is noticed, and recovered, only afterwards."
-)
 
 
 def plan_standby(request: StandbyRequest, sample: Sample) -> ActionPlan:
@@ -78,7 +74,7 @@ def plan_maintenance(request: MaintenanceRequest, sample: Sample) -> ActionPlan:
         return ActionPlan(request, result="The cluster is not in maintenance mode.", warnings=warnings)
     step = ActionStep(CHANGE, "End the maintenance mode of the cluster.", Scenario(ends_maintenance=True))
     result = "Ended the maintenance mode of the cluster."
-    return ActionPlan(request, (step,), result, (_ASSUMES_NO_CHANGE, *warnings), inverse=inverse)
+    return ActionPlan(request, (step,), result, warnings, inverse=inverse)
 
 
 def _remaining_node_maintenance(sample: Sample) -> Iterator[str]:
@@ -106,7 +102,7 @@ def _plan_node_maintenance(request: MaintenanceRequest, sample: Sample) -> Actio
         return ActionPlan(request, result=f"{_are(nodes)} not in node maintenance.", warnings=warnings)
     step = ActionStep(CHANGE, f"End the maintenance mode of {names}.", Scenario(ends_node_maintenance=changing))
     result = f"Ended the maintenance mode of {names}."
-    return ActionPlan(request, (step,), result, warnings or (_ASSUMES_NO_CHANGE,), inverse=inverse)
+    return ActionPlan(request, (step,), result, warnings, inverse=inverse)
 
 
 def plan_cleanup(request: CleanupRequest, sample: Sample) -> ActionPlan:

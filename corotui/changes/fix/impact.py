@@ -16,16 +16,18 @@ from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.declaration import OtherSources
+from corotui.engine.predict.actual_state import AS_RECORDED, ActualState, read_actual_state
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.prediction import Predictor, failed_simulation
 from corotui.engine.predict.resets import stack_of
+from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.takeovers import takeover_risks
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
-from corotui.stack.pacemaker.cib import Cib
+from corotui.stack.pacemaker.data_loss import worst_data_impacts
 from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario
@@ -47,12 +49,12 @@ async def forecast_fix(
     remedies: Sequence[Remedy],
     situation: Situation,
     shells: Shells,
-    evidence: Sequence[NodeEvidence],
     sources: OtherSources,
 ) -> FixForecast:
     """Predict and check remedies that change settings. Changes nothing."""
-    impact, warnings = await predict_remedies(remedies, situation, shells, evidence)
+    impact, warnings, actual = await predict_remedies(remedies, situation, shells)
     assumed = remedy_assumptions(remedies, situation, impact)
+    assumed = replace(assumed, stale=actual.probes, expected_failures=actual.failures)
     if scenario_of(remedies).fenced and not situation.current.quorate:
         impact = replace(impact, quorum=QuorumImpact(QuorumEffect.REGAINED))
     checks = await check_remedies(remedies, situation, shells, assumed, sources)
@@ -67,9 +69,9 @@ def changes_settings(remedy: Remedy) -> bool:
 
 
 async def predict_remedies(
-    remedies: Sequence[Remedy], situation: Situation, shells: Shells, evidence: Sequence[NodeEvidence]
-) -> tuple[Impact, tuple[str, ...]]:
-    """Return the impact of remedies including Pacemaker's own prediction, and warnings. Changes nothing.
+    remedies: Sequence[Remedy], situation: Situation, shells: Shells
+) -> tuple[Impact, tuple[str, ...], ActualState]:
+    """Return the impact of remedies, warnings, and the facts that Pacemaker's records lack. Changes nothing.
 
     If a change of Pacemaker's settings cannot be simulated, the impact is unknown.
     """
@@ -77,12 +79,17 @@ async def predict_remedies(
     prediction = await predictor.predict(shells)
     scenario = scenario_of(remedies)
     if scenario == Scenario() or predictor.source is None:
-        return predictor.impact_with(prediction), prediction.warnings
+        return predictor.impact_with(prediction), prediction.warnings, AS_RECORDED
     shell = shells.shell(predictor.source)
     try:
         cib = await fetch_cib(shell)
-        held = _held_failures(scenario, stack_of(situation.inputs.snapshots).status)
-        if dead := (*_dead_instances(evidence, predictor, cib.config), *held):
+        status = stack_of(situation.inputs.snapshots).status
+        actual = AS_RECORDED
+        if status is not None:
+            sample = Sample(replace(status, asked=predictor.source), cib, predictor.pacemaker_names)
+            actual, sample = await read_actual_state(scenario, sample, shells)
+            cib = sample.cib
+        if dead := tuple(_held_failures(scenario, status)):
             cib = with_scenario(cib, Scenario(dead=dead), time.time())
         simulation = await simulate(shell, cib, scenario)
         # A hold cannot cause a fencing. It is the way to end a loop, so it must not need the flag for one.
@@ -93,12 +100,17 @@ async def predict_remedies(
             simulation = await simulate(shell, cib, scenario)
     except WorkError as error:
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
-        return predictor.impact_with(replace(prediction, risks=risks, expectation=None)), prediction.warnings
+        return (
+            predictor.impact_with(replace(prediction, risks=risks, expectation=None)),
+            prediction.warnings,
+            AS_RECORDED,
+        )
     actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
-    risks = (*prediction.risks, *takeover_risks(cib.config, [simulation]))
+    risks = (*prediction.risks, *takeover_risks(cib.config, [simulation]), *actual.risks)
     prediction = await predictor.with_services(prediction, [simulation], cib, shells)
-    impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks))
-    return replace(impact, is_simulated=not impact.is_unknown), prediction.warnings
+    data = worst_data_impacts((*actual.data_impacts(simulation), *prediction.data))
+    impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks, data=data))
+    return replace(impact, is_simulated=not impact.is_unknown), (*prediction.warnings, *actual.warnings), actual
 
 
 def _held_failures(scenario: Scenario, status: Pacemaker | None) -> Iterator[tuple[str, str]]:
@@ -125,16 +137,6 @@ def remedy_assumptions(remedies: Sequence[Remedy], situation: Situation, impact:
     assumed = predictor.assumptions(impact)
     held = {resource for resource, _ in _held_failures(scenario_of(remedies), assumed.pacemaker)}
     return replace(assumed, interrupted=assumed.interrupted | held)
-
-
-def _dead_instances(evidence: Sequence[NodeEvidence], predictor: Predictor, cib: Cib) -> tuple[tuple[str, str], ...]:
-    """Return the instances that the doctor has found dead, and whose monitors will tell Pacemaker when they resume."""
-    dead = []
-    for node in evidence:
-        name = predictor.pacemaker_names.get(node.name, node.name)
-        resources = node.pacemaker_host.dead if node.pacemaker_host else ()
-        dead += [(resource, name) for resource in resources if cib.config(resource).is_monitored]
-    return tuple(dead)
 
 
 def leftover_warnings(diagnosis: Sequence[Finding], remedies: Sequence[Remedy]) -> Iterator[str]:

@@ -31,6 +31,8 @@ from corotui.conf.constants import QNETD_PORT
 from corotui.conf.host import parse_address
 from corotui.directory.directory import Directory
 from corotui.directory.lock import LockHolder, boot_id
+from corotui.engine.nodes.device_timer import AFTER_ROLLOUT, DISARM, INTERVAL, arm_command
+from corotui.engine.nodes.service import HAS_DEVICE
 from corotui.engine.record.journal import UNDO, Journal, RunState, RunSubject, is_in_progress
 from corotui.engine.record.steps import JournaledRun
 from corotui.errors import RefusedError, WorkError, known_errors
@@ -117,6 +119,11 @@ file, and fail unless the database has the private key.
 _END = RemoteScript(
     _PREAMBLE
     + f"""\
+{DISARM}
+# The daemon is enabled before corosync.conf gets the device, and the timer may have started it.
+if ! {HAS_DEVICE} && systemctl -q is-enabled corosync-qdevice 2>/dev/null; then
+  systemctl disable --now corosync-qdevice
+fi
 case $1 in
 settle) rm -rf "$db.corotui-previous" "$mark" ;;
 remove) rm -rf "$db" "$db.corotui-previous" "$mark" ;;
@@ -134,7 +141,7 @@ sync -f "$db" 2>/dev/null || sync
 """,
     name="qdevice-end",
 )
-"""Script that cleans up a node's certificate databases: `qdevice-end ACTION`.
+"""Script that ends the timer, and cleans up a node's certificate databases: `qdevice-end ACTION`.
 
 "settle" deletes the backup database, "remove" deletes all databases, and "put-back" restores the backup.
 """
@@ -332,6 +339,17 @@ async def prepare(
     (await run.on_nodes(PREPARE, run.shells.by_node, prepare_node)).raise_all()
 
 
+async def arm_timers(shells: Shells) -> None:
+    """Let each node start corosync-qdevice if corotui does not. Raises the errors of failed nodes."""
+
+    line = f"systemctl enable corosync-qdevice && {{ {arm_command(INTERVAL)}; }}"  # a reboot ends the timer
+
+    async def arm(shell: Shell) -> None:
+        (await shell.run(line, privileged=True, timeout=_LIMIT)).expect()
+
+    (await on_nodes(shells, arm)).raise_all()
+
+
 async def start_device(run: JournaledRun) -> None:
     """Start and enable corosync-qdevice on all nodes. Raises the errors of failed nodes."""
     line = (
@@ -342,9 +360,10 @@ async def start_device(run: JournaledRun) -> None:
 
 
 async def stop_device(run: JournaledRun) -> None:
-    """Stop and disable corosync-qdevice on all nodes that have it installed."""
+    """Stop and disable corosync-qdevice on all nodes that have it. It starts again if corosync keeps the device."""
     line = (
-        "! systemctl cat corosync-qdevice >/dev/null 2>&1 || { systemctl disable --now corosync-qdevice && "
+        "! systemctl cat corosync-qdevice >/dev/null 2>&1 || { "
+        f"{arm_command(AFTER_ROLLOUT)}; systemctl disable --now corosync-qdevice && "
         "{ ! systemctl -q is-failed corosync-qdevice || systemctl reset-failed corosync-qdevice; }; }"
     )
     await _change_service(run, line, "stopped corosync-qdevice")

@@ -529,6 +529,7 @@ def describe_quorum(before: QuorumConfig, after: QuorumConfig, present: int, rin
     window = f"After the reload and before the device votes: {without}."
     if present <= after.quorum:
         window += " Quorum is lost if a node stops in those seconds."
+        window += " If corotui is killed, the nodes will start the device themselves."
     return (
         now,
         window,

@@ -108,6 +108,8 @@ def _look(cell: GridCell) -> tuple[str, str, StyleName]:
     own = _CELL_LOOKS.get(cell.state, ("busy", cell.state.value, "accent"))
     if cell.is_member:
         own = _MEMBER_LOOKS.get(cell.state, own)
+    if cell.is_stale:
+        return "old", f"last seen {own[1]}", "context"
     if cell.replica is not None and (look := _replica_look(cell.replica, own)):
         return look
     if cell.attribute is not None:
@@ -138,7 +140,9 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
     glyph, word, style = _look(cell)
     line = StyledLine(mark(glyph), (word, style))
     score = EMPTY_LINE if cell.score is None else faint(f", score {_short_score(cell.score)}")
-    if cell.sequence_number is not None:
+    if cell.is_stale:
+        score = EMPTY_LINE
+    elif cell.sequence_number is not None:
         score = faint(f", seq {cell.sequence_number}")
     elif cell.replica is not None and cell.replica.state is not ReplicaState.UNKNOWN and not cell.replica.is_unfit:
         score = faint(f" {cell.replica.lag}".rstrip())
@@ -150,6 +154,8 @@ def render_cell(cell: GridCell | None, width: int = _MAX_CELL) -> StyledLine:
     elif cell.fail_count and glyph != "failed":  # one failed start or stop sets the count to INFINITY
         failures = StyledLine((" (had failed)", "needs"))
     forms = [StyledLine(line, score, failures), StyledLine(line, failures)]
+    if cell.is_stale:  # a cut would leave only "last seen"
+        forms.append(StyledLine(mark(glyph), (word.replace("last seen", "was"), style)))
     if cell.sequence_number is not None:
         forms.insert(1, StyledLine(line, score))
     return next((form for form in forms if form.width <= width), line.truncate(width))
@@ -269,6 +275,8 @@ def _render_row(label: StyledLine, row: GridRow, layout: _Layout) -> StyledLine:
 def _render_place(row: GridRow, labels: Mapping[str, str]) -> StyledLine:
     """Return the node of the primary, or else the node of the only instance, or else the number of nodes."""
     promoted = [labels.get(name, name) for name, cell in row.cells.items() if cell.state is InstanceState.PROMOTED]
+    if len(promoted) == 1 and any(cell.is_stale for cell in row.cells.values()):
+        return StyledLine(mark("old"), (promoted[0], "context"))
     if len(promoted) == 1:
         return StyledLine(mark("primary"), (promoted[0], "strong"))
     active = [labels.get(name, name) for name, cell in row.cells.items() if cell.is_active]

@@ -71,6 +71,8 @@ def render_header(
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
     troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles) or _diagnosed_loops(state)
+    if ring.is_left_in_maintenance:
+        troubles = sorted(troubles, key=lambda trouble: trouble.kind is not HealthKind.CHANGE_UNFINISHED)
     if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", (f"{GLYPHS['up'][0]} healthy", "verified"), faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
@@ -164,7 +166,8 @@ def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) 
     diagnosed = state.current_diagnosis.problems if state.current_diagnosis else ()
     if troubles and troubles[0].kind is HealthKind.UNSTABLE:
         diagnosed = ()  # the bar would be red for the wrong reason
-    if troubles and Severity.ERROR in (troubles[0].severity, worst_severity(diagnosed)):
+    severities = [trouble.severity for trouble in troubles]
+    if troubles and Severity.ERROR in (*severities, worst_severity(diagnosed)):
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"
 

@@ -109,7 +109,7 @@ def diagnose(case: Case | SavedCase) -> Assessment:
         clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
     else:
         clients = describe_tested_clients(ring)
-    guidance = replace(guidance, clients=clients)
+    guidance = replace(guidance, clients=clients, is_left_in_maintenance=ring.is_left_in_maintenance)
     return Assessment(tuple(findings), guidance, health, with_failed_fixes, ring=ring)
 
 

@@ -25,6 +25,8 @@ if TYPE_CHECKING:  # the console opens sooner without the doctor
     from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
     from corotui.stack.logs.unread_lines import UnreadLines
 
+_LEFT_IN_MAINTENANCE = "An unfinished change has left maintenance mode on, so Pacemaker recovers nothing."
+
 
 @dataclass(frozen=True, slots=True)
 class Guidance:
@@ -38,11 +40,13 @@ class Guidance:
     """What will probably happen without help, if the next step is to wait for that."""
     clients: str = ""
     """Whether a problem affects clients, unless `outage` says that."""
+    is_left_in_maintenance: bool = False
 
     @property
     def impact(self) -> str:
         """What the problems mean for clients."""
-        return f"{self.outage} {self.clients}".strip()
+        lead = _LEFT_IN_MAINTENANCE if self.is_left_in_maintenance else ""
+        return " ".join(filter(None, (lead, self.outage, self.clients)))
 
     @property
     def is_test(self) -> bool:

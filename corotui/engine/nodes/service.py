@@ -219,9 +219,11 @@ _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3
 # After a node leaves, corosync does not respond until the quorum device has voted again. That takes at most
 # quorum.device.sync_timeout, which defaults to 30 s (exec/votequorum.c, 3.1.7).
 _BUSY_LIMIT = 40.0
+HAS_DEVICE = f"grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH}"
+"""The command that succeeds if corosync.conf has a quorum device."""
 # corosync-qdevice requires corosync.service and stops with it, but does not start with it (systemd 252). If the device
 # fails to start, corosync keeps running and the cluster check reports the missing vote.
-START_DEVICE = f"! grep -Eqs '^[[:space:]]*model[[:space:]]*:' {CONF_PATH} || systemctl start corosync-qdevice"
+START_DEVICE = f"! {HAS_DEVICE} || systemctl start corosync-qdevice"
 """The command that starts corosync-qdevice if corosync.conf has a quorum device. pcs does not enable it at boot."""
 RESET_AND_START_DEVICE = "systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice"
 """The command that starts corosync-qdevice, even after it has failed too often."""

@@ -15,53 +15,32 @@ from contextlib import suppress
 from dataclasses import field
 
 from corotui.classes import dataclass
-from corotui.cluster.events import Purpose
-from corotui.cluster.text import parse_int
 from corotui.engine.observe.waits import cancel
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import RemoteScript
+from corotui.stack.pacemaker.agent_checks import (
+    AT_ONCE,
+    NOT_CONNECTED,
+    PROMOTED,
+    RUNNING,
+    STATES,
+    check_instance,
+    check_settings,
+    request_probe,
+)
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.resource import Resource
 
 MAX_PER_NODE = 20
 """Each check runs Pacemaker's scheduler, which takes about a second with 500 resources."""
-_AT_ONCE = 3  # per node; sshd allows 10 sessions per connection by default
 _PAUSE = 3.0
 _CONFIRMATION = 15.0
 """Seconds that Pacemaker may need for a probe. It postpones probes while a restarted node joins."""
 _PATIENCE = 15.0
 """Seconds for which a step waits for new results. Slower agents report later."""
 
-_RUNNING = 0
-_PROMOTED = 8
-_STATES = (_RUNNING, 1, 7, _PROMOTED, 9)
-"""The exit codes that describe an instance (OCF resource agent API 1.1). Others describe the agent's environment."""
-
-_NOT_CONNECTED = 102
 _BLIND_PAUSE = 10.0
 """Seconds between two probes of an instance whose agent does not work outside Pacemaker."""
-
-_PREAMBLE = f'[ -n "$(daemon_pids pacemakerd)" ] || exit {_NOT_CONNECTED}\n'
-_CHECK = RemoteScript(
-    _PREAMBLE
-    + """\
-resource=$2
-shift 2
-for setting; do export "OCF_RESKEY_CRM_meta_$setting"; done
-limit 60 crm_resource --force-check --resource "$resource" </dev/null >/dev/null 2>&1
-""",
-    timeout=70.0,
-    name="check-resource",
-)
-"""Script that runs a resource's monitor action. The arguments after the resource are meta attributes as NAME=VALUE."""
-# Without --force, Pacemaker would probe the whole group or clone.
-_PROBE = RemoteScript(
-    _PREAMBLE + 'limit 60 crm_resource --refresh --force --resource "$2" --node "$3" </dev/null >&2\n',
-    timeout=70.0,
-    name="probe-resource",
-)
 
 
 @dataclass(eq=False)
@@ -97,33 +76,16 @@ def watched_instances(assumed: Assumptions, cib: Cib) -> list[WatchedInstance]:
             continue
         if resource.is_clone and not resource.needs_promotion:
             continue
-        settings = _clone_settings(resource, cib) if resource.is_clone else ()
+        settings = check_settings(resource, cib)
         for node in resource.working:
-            healthy = _PROMOTED if node in resource.promoted else _RUNNING
+            healthy = PROMOTED if node in resource.promoted else RUNNING
             instances.append(WatchedInstance(resource.name, assumed.own_name(node), healthy, settings))
-    instances.sort(key=lambda instance: instance.healthy_result != _PROMOTED)
+    instances.sort(key=lambda instance: instance.healthy_result != PROMOTED)
     by_node: dict[str, list[WatchedInstance]] = {name: [] for name in assumed.pacemaker_names}
     for instance in instances:
         if instance.node in by_node:
             by_node[instance.node].append(instance)
     return [instance for own in by_node.values() for instance in own[:MAX_PER_NODE]]
-
-
-def _clone_settings(resource: Resource, cib: Cib) -> tuple[str, ...]:
-    """Return the settings that the scheduler passes to each instance of a promotable clone.
-
-    `crm_resource` passes only those that are in the CIB, and agents such as pgsqlms refuse to run without them.
-    """
-    config = cib.config(resource.name)
-    values = {
-        "clone_max": parse_int(config.meta_value("clone-max")) or len(cib.node_names),
-        "clone_node_max": parse_int(config.meta_value("clone-node-max")) or 1,
-        "promoted_max": config.promoted_max,
-        "promoted_node_max": 1,
-        "master_max": config.promoted_max,
-        "master_node_max": 1,
-    }
-    return tuple(f"{name}={value}" for name, value in values.items())
 
 
 class InstanceChecks:
@@ -134,7 +96,7 @@ class InstanceChecks:
         self._shells = shells
         self._assumed = assumed
         self._is_available = is_available
-        self._slots: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(_AT_ONCE))
+        self._slots: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(AT_ONCE))
         self.may_probe_blindly = True
         """False once probes without a hint would only delay the end of maintenance mode."""
         self._instances: list[WatchedInstance] = []
@@ -197,21 +159,21 @@ class InstanceChecks:
                 return
             with suppress(CorotuiError):  # the supervision reports a node that does not respond
                 shell = self._shells.shell(instance.node)
-                result = await _CHECK.run(shell, instance.resource, *instance.settings, purpose=Purpose.POLL)
+                code = await check_instance(shell, instance.resource, instance.settings)
                 self._checked[instance] = time.monotonic()
                 if self._is_available(instance.node):
-                    await self._probe_if_needed(instance, result.exit_code)
+                    await self._probe_if_needed(instance, code)
 
     async def _probe_if_needed(self, instance: WatchedInstance, code: int | None) -> None:
         instance.needs_probes = code != instance.healthy_result
-        if code is None or code in (instance.healthy_result, _NOT_CONNECTED, *instance.probed_results):
+        if code is None or code in (instance.healthy_result, NOT_CONNECTED, *instance.probed_results):
             return
-        if code in _STATES:
+        if code in STATES:
             instance.suspected_at = time.time()
         elif not self.may_probe_blindly or time.monotonic() < instance.probed_at + _BLIND_PAUSE:
             return
         instance.probed_at = time.monotonic()
         node = self._assumed.pacemaker_names[instance.node]
-        result = await _PROBE.run(self._shells.shell(instance.node), instance.resource, node)
-        if result.ok and code in _STATES:
+        result = await request_probe(self._shells.shell(instance.node), instance.resource, node)
+        if result.ok and code in STATES:
             instance.probed_results.add(code)

@@ -28,6 +28,8 @@ class Assumptions:
     """The instances that had failed before, with their fail counts."""
     expected_failures: frozenset[Instance] = frozenset()
     """The instances whose failure the plan has announced."""
+    stale: tuple[Instance, ...] = ()
+    """The instances that Pacemaker must probe before the plan ends a maintenance mode, in this order."""
     interrupted: frozenset[str] = frozenset()
     """The resources that the plan may stop, move or demote."""
     has_exact_nodes: bool = True

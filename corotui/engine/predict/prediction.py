@@ -34,6 +34,7 @@ from corotui.engine.predict.impact import (
     worst_impacts,
 )
 from corotui.engine.predict.impact_text import describe_actions
+from corotui.engine.predict.lock_files import without_locked_starts
 from corotui.engine.predict.resets import ChangeContext, covers_all_nodes, stack_of, unclean_among
 from corotui.engine.predict.service_impacts import simulated_impacts, untouched_impacts
 from corotui.engine.predict.stages import Stage, stages_of
@@ -147,7 +148,7 @@ class Predictor:
         shell = shells.shell(self.source)
         status = self.context.snapshots[self.source].stack.status
         try:
-            cib = await fetch_cib(shell)
+            _, cib = await without_locked_starts(await fetch_cib(shell), shells, self.pacemaker_names)
             if self.context.uses_maintenance:
                 return await self._end_of_maintenance(shell, cib, shells)
             if status is not None and status.maintenance:
@@ -167,7 +168,7 @@ class Predictor:
             return Prediction()
         shell = shells.shell(self.source)
         with suppress(WorkError):
-            cib = await fetch_cib(shell, live_only=True)
+            _, cib = await without_locked_starts(await fetch_cib(shell, live_only=True), shells, self.pacemaker_names)
             simulation = await simulate(shell, cib, Scenario(ends_maintenance=True))
             if not simulation.probed and not cib.history.has_pending_operations:
                 prediction = Prediction(simulation.actions, Expectation(placements_of(simulation.after)))

@@ -18,6 +18,7 @@ from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import DownDoubt, PacemakerService, ServiceState, resource_state
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker
+from corotui.stack.pacemaker.values import is_true
 
 if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.monitor.proxmox.ha import HaGuest, HaStatus
@@ -70,6 +71,8 @@ class GridCell:
     """True for an instance of Galera."""
     sequence_number: int | None = None
     """That of a member whose server is not running yet."""
+    is_stale: bool = False
+    """True if `state` is only Pacemaker's last result, because maintenance mode has suspended the monitors."""
 
     @property
     def is_active(self) -> bool:
@@ -132,6 +135,7 @@ class GridRow:
 
 
 _SILENT = (*UNFENCED, NodeCondition.LOST, NodeCondition.SEPARATE)
+_RUNNING = (InstanceState.STARTED, InstanceState.PROMOTED, InstanceState.UNPROMOTED)
 _CELL_ORDER = list(InstanceState)
 _STATE_ORDER = list(ServiceState)
 _GUEST_STATES = {
@@ -305,6 +309,7 @@ class _Grid:
                 continue  # a lost node has no attributes, so rules ban it
             if node in resource.nodes:
                 cell = self._active_cell(resource, node)
+                cell = replace(cell, is_stale=cell.state in _RUNNING and self._is_in_maintenance(resource, column))
             elif node in bans:
                 cell = GridCell(InstanceState.BANNED, attribute=self._attribute_behind(bans[node]))
             else:
@@ -315,6 +320,13 @@ class _Grid:
             state = InstanceState.PROMOTED if resource.needs_promotion else InstanceState.STARTED
             cells[self._columns[node]] = GridCell(state)
         return cells
+
+    def _is_in_maintenance(self, resource: Resource, column: str) -> bool:
+        if resource.is_fence_device:  # it can fence whether or not it is started
+            return False
+        if self._state.maintenance or column in self._frozen:
+            return True
+        return not resource.managed and is_true(self._cib.config(resource.name).meta_value("maintenance"))
 
     def _active_cell(self, resource: Resource, node: str) -> GridCell:
         if self._columns[node] in self._silent or resource.is_stranded:

@@ -150,7 +150,15 @@ def _troubles(ring: Ring, nodes: Sequence[OverviewNode], rows: Sequence[GridRow]
     troubles.sort(key=lambda trouble: trouble.kind.rank)
     if any(trouble.kind is HealthKind.SERVICE_PARTIAL for trouble in troubles) and not has_recurring_fault(ring):
         troubles.sort(key=lambda trouble: trouble.kind is HealthKind.UNSTABLE)  # the past must not hide the present
-    return tuple(troubles)
+    return _with_left_maintenance(troubles, ring)
+
+
+def _with_left_maintenance(troubles: Sequence[Trouble], ring: Ring) -> tuple[Trouble, ...]:
+    """Put the maintenance mode of an interrupted change first. It is why Pacemaker will not end the other troubles."""
+    if not ring.is_left_in_maintenance:
+        return tuple(troubles)
+    first = Trouble(HealthKind.CHANGE_UNFINISHED, text="maintenance mode is left on by an unfinished change")
+    return first, *(item for item in troubles if item.kind not in (first.kind, HealthKind.MAINTENANCE))
 
 
 def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Trouble]:

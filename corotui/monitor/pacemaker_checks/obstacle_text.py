@@ -257,7 +257,9 @@ def _management_remedy(view: PacemakerView, resource: Resource, obstacle: Obstac
             f"`{show}` on {node} shows the setting, which may be under a rule."
         )
     if not any(failure.task == PROBE for failure in view.present_failures(resource)):
-        return Remedy(title, manual=f"When the maintenance is finished, {step}", decides=True)
+        refresh = command("crm_resource", "--refresh", "--resource", resource.name)
+        check = f"run `{refresh}` on {node}, so that Pacemaker learns what is running, and check `corotui status`."
+        return Remedy(title, manual=f"When the maintenance is finished, {check} Then {step}", decides=True)
     manual = (
         f"{correction(view, resource).steps} Then run `{command('corotui', 'cleanup', resource.name)}`. "
         f"If {resource.name} does not fail again, {step} "

@@ -12,6 +12,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.floating_address import address_primitive
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
+from corotui.stack.pacemaker.moves import Expiry, lifetime_of
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location, systemd_unit
 from corotui.stack.pacemaker.scenario import Scenario
@@ -166,7 +167,8 @@ def scenario_commands(scenario: Scenario, cib: CibCopy, now: float) -> Iterator[
     if scenario.adds_constraints:
         section = ET.Element("constraints")
         schema = cib.root.get("validate-with", "")
-        section.extend(constraint.to_xml(schema, now) for constraint in scenario.adds_constraints)
+        for constraint in scenario.adds_constraints:
+            section.append(constraint.to_xml(schema, constraint.expiry(now, lifetime_of(cib, constraint.resource))))
         yield _constraint_command("--create", section)
     if scenario.edits_fencing.enables is False:
         yield disable_fencing(cib.config)
@@ -195,6 +197,11 @@ def _cleanup_commands(scenario: Scenario) -> Iterator[str]:
 def removal_command(constraint: str) -> str:
     """Return the command that removes the location constraint with this ID."""
     return _constraint_command("--delete", ET.Element("rsc_location", id=constraint))
+
+
+def renewal_command(expiry: Expiry) -> str:
+    """Return the command that changes an expiry. It fails if the constraint has been removed."""
+    return _constraint_command("--modify", expiry.to_xml())
 
 
 def _constraint_command(operation: str, element: ET.Element) -> str:

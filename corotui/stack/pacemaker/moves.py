@@ -4,24 +4,45 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
 from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
+from corotui.cluster.text import parse_int
+from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_history import FAIL_COUNT, node_attributes
+from corotui.stack.pacemaker.cib_timeouts import operation_timeout
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.values import parse_score, parse_seconds, version_numbers
+from corotui.stack.pacemaker.values import is_true, parse_score, parse_seconds, version_numbers
 
 MOVE_PREFIX = "corotui-move-"
 """The prefix of the constraint IDs. The constraints of `crm_resource` have another one, and are the operator's."""
-MOVE_LIFETIME = 3600
-"""Seconds after which a constraint loses its effect, in case corotui cannot remove it."""
+MOVE_LIFETIME = 90
+"""Seconds after which a constraint loses its effect, unless corotui renews it. See `lifetime_of`.
+
+Since 2.0.3, Pacemaker runs its scheduler at that time. Earlier releases notice the expiry with the next event, or after
+cluster-recheck-interval.
+"""
 _PROMOTED_SCHEMA = (3, 7)
 """The first CIB schema that accepts the role Promoted. Earlier schemas call it Master."""
 _UNSCORED_SCHEMA = (4, 0)
 """The first CIB schema in which a nested rule has no score. Earlier schemas can require one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Expiry:
+    """The time at which a constraint of a move loses its effect."""
+
+    name: str
+    """The ID of the date expression. It ends with the Unix time at which the move began."""
+    end: float
+
+    def to_xml(self) -> ET.Element:
+        end = time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(self.end))
+        return ET.Element("date_expression", id=self.name, operation="lt", end=end)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +63,12 @@ class MoveConstraint:
         side = "from" if self.is_ban else "to"
         return f"{MOVE_PREFIX}{self.resource}-{side}"
 
-    def to_xml(self, schema: str, now: float | None = None) -> ET.Element:
-        """Return the constraint for a CIB whose `validate-with` is `schema`.
+    def expiry(self, now: float, lifetime: float) -> Expiry:
+        """Return the first expiry of a move that begins at `now`."""
+        return Expiry(f"{self.name}-since-{int(now)}", now + lifetime)
 
-        It expires MOVE_LIFETIME seconds after `now`, or never if `now` is None.
-        """
+    def to_xml(self, schema: str, expiry: Expiry | None = None) -> ET.Element:
+        """Return the constraint for a CIB whose `validate-with` is `schema`."""
         version = version_numbers(schema.removeprefix("pacemaker-"))
         constraint = ET.Element("rsc_location", id=self.name, rsc=self.resource)
         rule = ET.SubElement(constraint, "rule", id=f"{self.name}-rule")
@@ -57,9 +79,8 @@ class MoveConstraint:
         ET.SubElement(rule, "expression", node, id=f"{self.name}-node")
         for number, (attribute, count) in enumerate(self.fail_counts, 1):
             rule.append(_at_most(f"{self.name}-works-{number}", attribute, count, version))
-        if now is not None:
-            end = time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(now + MOVE_LIFETIME))
-            ET.SubElement(rule, "date_expression", id=f"{self.name}-end", operation="lt", end=end)
+        if expiry is not None:
+            rule.append(expiry.to_xml())
         return constraint
 
 
@@ -110,8 +131,35 @@ def read_preference(cib: CibCopy, resource: str) -> tuple[str, float] | None:
     node = parts.get(f"{name}-node")
     if node is None:
         return None
-    try:
-        began = datetime.fromisoformat(parts[f"{name}-end"].attrib["end"]).timestamp() - MOVE_LIFETIME
-    except (KeyError, ValueError):
-        began = 0.0
-    return node.get("value", ""), began
+    starts = [expiry.name.rpartition("-")[2] for expiry in read_expiries(cib, (name,))]
+    began = parse_int(starts[0]) if starts else None
+    return node.get("value", ""), began or 0.0
+
+
+def read_expiries(cib: CibCopy, constraints: Sequence[str]) -> list[Expiry]:
+    """Return the expiries of the constraints with these IDs."""
+    expiries = []
+    for constraint in cib.root.iterfind("configuration/constraints/rsc_location"):
+        for element in constraint.iter("date_expression") if constraint.get("id") in constraints else ():
+            with suppress(KeyError, ValueError):
+                expiries.append(Expiry(element.attrib["id"], datetime.fromisoformat(element.attrib["end"]).timestamp()))
+    return expiries
+
+
+def lifetime_of(cib: CibCopy, subject: str) -> float:
+    """Return for how many seconds the constraints on a primitive, group, clone or bundle last without a renewal.
+
+    They outlast a switchover that has begun. Without them, Pacemaker would promote the former primary again, which
+    still has the highest score. With PAF, that promotion fails.
+    """
+    seconds = float(MOVE_LIFETIME)
+    for element in cib.root.iterfind("configuration/resources//*"):
+        for primitive in element.iter("primitive") if element.get("id") == subject else ():
+            name = primitive.get("id", "")
+            if not is_true(cib.config.config(name).meta_value("promotable")):
+                continue
+            tasks = ["demote", "promote"]
+            if traits_of(cib.config.agents.get(name, "")).stops_former_primary:
+                tasks.append("stop")
+            seconds += sum(operation_timeout(cib, name, task) for task in tasks)
+    return seconds

@@ -15,7 +15,7 @@ from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.cib_history import NodeAttribute, failed_resource
+from corotui.stack.pacemaker.cib_history import FAIL_COUNT, NodeAttribute, failed_resource
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.fence_edit import NO_FENCE_EDIT, FenceEdit, edit_fencing
 from corotui.stack.pacemaker.floating_address import FloatingAddress, address_primitive
@@ -34,8 +34,20 @@ _ELECTED_SCORE = "1000"
 _DEFAULT_INTERVAL = 60_000  # milliseconds
 _LAST_CALL = "1000000000"
 _EXPECTS_SUCCESS = "1:1:0:00000000-0000-0000-0000-000000000000"  # action, transition, expected exit code and DC
+_EXPECTS_STOPPED = "1:1:7:00000000-0000-0000-0000-000000000000"
 UNFENCED = "#node-unfenced"
 """The transient attribute that Pacemaker's controller sets after it has unfenced a node."""
+
+
+@dataclass(frozen=True, slots=True)
+class FoundInstance:
+    """An instance whose monitor action has another result than Pacemaker has recorded."""
+
+    resource: str
+    node: str
+    exit_code: int
+    is_probed: bool = True
+    """False if Pacemaker will learn the result from a recurring monitor, and so count it as a failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +68,9 @@ class Scenario:
     """The resource and node of each demotion that has already succeeded."""
     dead: tuple[tuple[str, str], ...] = ()
     """The resource and node of each instance that has ended unnoticed."""
+    found: tuple[FoundInstance, ...] = ()
+    unstartable: tuple[tuple[str, str], ...] = ()
+    """The resource and node of each instance whose start would fail."""
     quorum: bool | None = None
     """Whether the remaining nodes have quorum, or None if that does not change."""
     sets_maintenance: bool = False
@@ -118,6 +133,11 @@ def with_scenario(cib: CibCopy, scenario: Scenario, now: float) -> CibCopy:
     for resource, name in scenario.dead:
         for histories in _node_state(root, name).iterfind("lrm/lrm_resources"):
             histories[:] = [item for item in histories if resource_id(item.get("id", "")) != resource]
+    for instance in scenario.found:
+        _add_result(root, instance, now)
+    for number, (resource, name) in enumerate(scenario.unstartable):
+        ban = {"id": f"corotui-unstartable-{number}", "rsc": resource, "node": name, "score": "-INFINITY"}
+        ET.SubElement(_child(_child(root, "configuration"), "constraints"), "rsc_location", ban)
     for name in scenario.unseen:
         status.remove(_node_state(root, name))
     if scenario.quorum is not None:
@@ -305,7 +325,37 @@ def _lose_connection(root: ET.Element, name: str, now: float) -> None:
     ET.SubElement(rule, "expression", id=f"corotui-lost-{name}-all", attribute="#uname", operation="defined")
 
 
-def _add_failed_monitor(history: ET.Element, model: ET.Element, now: float) -> None:
+def _add_result(root: ET.Element, instance: FoundInstance, now: float) -> None:
+    """Record the result of a probe that follows `crm_resource --refresh`, or that of a failed monitor."""
+    state = _node_state(root, instance.node)
+    for history in state.iter("lrm_resource"):
+        name = history.get("id", "")
+        # The digest of a recurring operation includes its timeout, so the scheduler would restart the resource.
+        models = [operation for operation in history if not parse_int(operation.get("interval"))]
+        if resource_id(name) != instance.resource or not models:
+            continue
+        model = max(models, key=lambda operation: parse_int(operation.get("call-id")) or 0)
+        if not instance.is_probed:
+            expected = {"transition-key": _EXPECTS_SUCCESS, "transition-magic": f"0:1;{_EXPECTS_SUCCESS}"}
+            _add_failed_monitor(history, ET.Element(model.tag, model.attrib | expected), now, instance.exit_code)
+            _set_attribute(state, f"{FAIL_COUNT}{instance.resource}#monitor_{_DEFAULT_INTERVAL}", "1")
+            continue
+        probe = model.attrib | {
+            "id": f"{name}_last_0",
+            "operation": "monitor",
+            "operation_key": f"{name}_monitor_0",
+            "rc-code": str(instance.exit_code),
+            "op-status": "0",
+            "transition-key": _EXPECTS_STOPPED,
+            "transition-magic": f"0:{instance.exit_code};{_EXPECTS_STOPPED}",
+            "last-rc-change": f"{now:.0f}",
+        }
+        history[:] = [ET.Element("lrm_rsc_op", probe)]
+    if instance.is_probed:
+        _remove(state, lambda pair: pair.tag == "nvpair" and failed_resource(pair.get("name", "")) == instance.resource)
+
+
+def _add_failed_monitor(history: ET.Element, model: ET.Element, now: float, exit_code: int = 1) -> None:
     name = history.get("id", "")
     interval = parse_int(model.get("interval")) or _DEFAULT_INTERVAL
     failure = {
@@ -314,7 +364,7 @@ def _add_failed_monitor(history: ET.Element, model: ET.Element, now: float) -> N
         "operation_key": f"{name}_monitor_{interval}",
         "interval": str(interval),
         "call-id": _LAST_CALL,
-        "rc-code": "1",
+        "rc-code": str(exit_code),
         "last-rc-change": f"{now:.0f}",
     }
     _remove(history, lambda operation: operation.get("id") == failure["id"])

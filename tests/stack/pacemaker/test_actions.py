@@ -228,7 +228,8 @@ async def test_unknown_name_is_a_usage_error(tools: Tools) -> None:
 
 @pytest.mark.parametrize(("age", "node"), [(0, "node2"), (MOVE_LIFETIME + 5, "node1")])
 async def test_constraint_loses_its_effect_after_its_lifetime(tools: Tools, age: int, node: str) -> None:
-    constraint = MoveConstraint("db", "node2").to_xml("pacemaker-3.9", time.time() - age)
+    preference = MoveConstraint("db", "node2")
+    constraint = preference.to_xml("pacemaker-3.9", preference.expiry(time.time() - age, MOVE_LIFETIME))
     simulation = await tools.simulate(on_node1(DB, ET.tostring(constraint, encoding="unicode")))
     assert [action.node for action in simulation.actions] == [node]
 

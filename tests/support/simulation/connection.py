@@ -108,9 +108,11 @@ class SimulatedShell(FakeShell):
         if command == start_command():
             yield NoProbe()
             return
+        self._machine.locks += 1
         try:
             yield _Lock(self, self._machine.records)
         finally:
+            self._machine.locks -= 1
             self.lock_token = ""
 
     async def _handle(self, request: Request) -> Reply:

@@ -72,6 +72,8 @@ class GuardLog:
     def _may_edit(self, line: str) -> bool:
         if "--delete" in line and MOVE_PREFIX in line:
             return True  # these constraints expire, so a refusal could only delay their end
+        if "--modify" in line and f'<date_expression id="{MOVE_PREFIX}' in line:
+            return True  # a renewal only keeps a constraint as it is
         if "--refresh" in line or "--wait" in line:
             return True  # a probe starts and stops nothing
         if "maintenance-mode" in line:

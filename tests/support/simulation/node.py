@@ -36,6 +36,8 @@ class SimulatedNode:
     leaving: set[str] = field(default_factory=set)
     """The resources that serve no client, because their stop or demotion has begun."""
     timers: dict[str, float] = field(default_factory=dict)
+    locks: int = 0
+    """The number of sessions that hold corotui's lock, or wait for it."""
     loaded_conf: bytes = b""
     loaded_key: bytes = b""
     members: tuple[str, ...] = ()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from datetime import datetime
 from functools import partial
 from xml.etree import ElementTree as ET
 
@@ -22,10 +23,16 @@ Step = int | Callable[[], "Step"]
 """An exit code, or the function to call a moment later."""
 
 
-def run_shell(node: SimulatedNode, command: str, stdin: bytes = b"", lock_token: str = "") -> ShellResult:
+def run_shell(
+    node: SimulatedNode, command: str, stdin: bytes = b"", lock_token: str = "", *, is_timer: bool = False
+) -> ShellResult:
     """Run shell code on a node's files."""
     shown = {f"/run/active/{unit}": (0o644, b"") for unit in node.units}
     shown["/run/corotui/holder"] = (0o600, f"{lock_token} corotui\n".encode())
+    if is_timer and node.locks:
+        shown["/run/locked"] = (0o644, b"")
+    if is_timer and COROSYNC in node.units and corosync.settings_of(node.loaded_conf).device_votes:
+        shown["/run/cmap/quorum.device.model"] = (0o644, b"")
     result = run_in_sandbox(node.files | shown, command, stdin)
     node.files = {path: file for path, file in result.files.items() if path not in shown}
     return result
@@ -159,14 +166,20 @@ class Job:
         timer = f"{options['--unit']}.timer"
         clock = self._cluster.clock
         self._node.timers[timer] = clock.now
-        clock.later(int(options["--on-active"]), self._fire_timer, timer, clock.now, words[-1])
+        interval = int(options.get("--on-unit-active", 0))
+        clock.later(int(options["--on-active"]), self._fire_timer, timer, clock.now, words[-1], interval)
         return 0
 
-    def _fire_timer(self, timer: str, set_at: float, command: str) -> None:
-        if self._node.timers.get(timer) == set_at:
+    def _fire_timer(self, timer: str, set_at: float, command: str, interval: int) -> None:
+        if self._node.timers.get(timer) != set_at:
+            return
+        if interval:
+            self._cluster.clock.later(interval, self._fire_timer, timer, set_at, command, interval)
+        else:
             del self._node.timers[timer]
+        if calls := run_shell(self._node, command, is_timer=True).calls:
             self._cluster.log(f"{timer} fires on {self._node.name}")
-            Job(self._cluster, self._node, run_shell(self._node, command).calls)
+            Job(self._cluster, self._node, calls)
 
     def _crm_attribute(self, *words: str) -> Step:
         options = _options(words)
@@ -189,6 +202,9 @@ class Job:
         result = tools.run_on_cib(self._pacemaker.version, cib.xml(with_status=False), words, self._stdin)
         cib.configure(ET.fromstring(result.files["cib.xml"]).find("configuration"))
         self._pacemaker.abort()
+        for end in re.findall(r' end="([^"]*Z)"', " ".join(words)):  # since 2.0.3, the scheduler runs at an expiry
+            seconds = datetime.fromisoformat(end).timestamp() - self._cluster.clock.unix_time
+            self._cluster.clock.later(max(seconds, 0.0) + 1.0, self._pacemaker.abort)
         return result.code
 
     def _crm_resource(self, *words: str) -> Step:

@@ -6,10 +6,10 @@ database=/etc/corosync/qdevice/net/nssdb
 case $program in
 crm_attribute | crm_resource | stonith_admin | cibadmin | corosync-cfgtool | kill) record "$program" "$@" ;;
 corosync-quorumtool) case $1 in -e | -v) record "$program" "$@" ;; *) echo "Quorate: Yes" ;; esac ;;
-corosync-cmapctl) [ "$1" = -s ] && record "$program" "$@" ;;
+corosync-cmapctl) if [ "$1" = -s ]; then record "$program" "$@"; else [ -e "/run/cmap/$2" ]; fi ;;
 logger | sync | sleep | journalctl | corosync | corosync-qdevice | fence_ipmilan | sbd | dpkg-deb | bash) ;;
 unshare) exit 1 ;;
-flock) [ "$2" != /run/corotui/lock ] ;;
+flock) case "$*" in *"-s /run/corotui/lock"*) [ ! -e /run/locked ] ;; *) [ "$2" != /run/corotui/lock ] ;; esac ;;
 corosync-keygen) { sha256sum /etc/corosync/authkey; yes; } 2>/dev/null | head -c 256 >"$3" ;;
 systemd-run) record "$program" "$@" ;;
 nft)

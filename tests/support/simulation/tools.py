@@ -21,6 +21,7 @@ from tests.support.simulation.memory import remembered
 SCHEMA = "pacemaker-3.9"
 _LONG_AGO = "1700000000"
 _END = re.compile(r' end="([^"]*)"')
+_MOVE_START = re.compile(r'-since-\d+"')
 _VOLATILE = re.compile(r'( epoch| num_updates| last-rc-change|name="(?:shutdown|last-failure-[^"]*)" value)="\d+"')
 _TRANSITION = re.compile(r'( transition-(?:key="|magic="[^";]*;))\d+:\d+:')
 _UNCHECKED = 'validate-with="none"'  # validation takes half of a tool's time, and cibadmin has done it
@@ -65,6 +66,7 @@ def _without_times(cib: str, now: float) -> str:
 
 @lru_cache(1000)
 def _without_counters(cib: str) -> str:
+    cib = _MOVE_START.sub(f'-since-{_LONG_AGO}"', cib)
     return _VOLATILE.sub(rf'\1="{_LONG_AGO}"', _TRANSITION.sub(r"\g<1>1:1:", cib))
 
 

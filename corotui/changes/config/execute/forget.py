@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from corotui.changes.config.execute.device_vote import query_device
 from corotui.changes.config.execute.recovery import describe_files, nothing_interrupted
 from corotui.changes.config.members import REMOVED_SUFFIX
 from corotui.changes.config.plan_json import plan_from_json
@@ -15,6 +17,7 @@ from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved, Fingerprint, raise_if_changed
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.kind import Leftovers
+from corotui.engine.nodes.device_timer import UNIT
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.impact import NO_IMPACT, Impact
@@ -34,6 +37,7 @@ from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError
 from corotui.monitor.changes.record import RecordedChange
+from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.ssh.fanout import Shells, StopRequest, on_each
 from corotui.stack.pacemaker.status import MAINTENANCE_OFF
 
@@ -123,10 +127,28 @@ async def _preview(shells: Shells, directory: Directory, kinds: Kinds, device_ru
     return replace(
         plan,
         title=device_run.title,
-        left=(*plan.left, _DEVICE_LEFT),
+        left=_with_device_states(plan.left, await query_device(shells)),
         run_id=plan.run_id or device_run.id,
         next_step="Run `corotui qdevice status`, then add or remove the device again.",
     )
+
+
+def _with_device_states(
+    left: Sequence[tuple[str, str]], reports: Sequence[QdeviceReport]
+) -> tuple[tuple[str, str], ...]:
+    """Add what each node has of the quorum device to its state."""
+    states = dict(left)
+    for report in reports:
+        if report.error:
+            clause = "it may lack the quorum device, or may not have loaded its corosync.conf"
+        elif report.active == "active":
+            clause = "corosync-qdevice is running"
+        elif report.configured:
+            clause = "corosync expects the device's votes, but corosync-qdevice is not running"
+        else:
+            clause = f"corosync has not loaded a quorum device; if it does, {UNIT}.timer may start corosync-qdevice"
+        states[report.node] = f"{states[report.node]}; {clause}" if report.node in states else clause
+    return (*states.items(), _DEVICE_LEFT)
 
 
 async def _own_leftovers(run: RunRecord, shells: Shells, directory: Directory, kinds: Kinds) -> Leftovers:
