@@ -58,6 +58,8 @@ class Forecast:
     simulations: tuple[Simulation, ...] = ()
     risks: tuple[StackRisk, ...] = ()
     actual: ActualState = AS_RECORDED
+    consequences: tuple[Simulation, ...] = ()
+    """What the plan lets Pacemaker do after the command has ended."""
 
 
 Forecaster = Callable[[Sample, Simulate], Awaitable[Forecast]]
@@ -219,11 +221,12 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
         steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))
         warnings += agent_warnings(simulations)
         data = () if plan.is_continuation else data_impacts(simulations, predictor.context.ready_commands)
+        announced = (*simulations, *forecast.consequences)
         prediction = Prediction(
-            tuple(action for simulation in simulations for action in simulation.actions),
+            tuple(action for simulation in announced for action in simulation.actions),
             expectations[-1],
             risks=(*forecast.risks, *takeover_risks(sample.cib.config, simulations)),
-            services=simulated_impacts([Stage()] * len(simulations), simulations),
+            services=simulated_impacts([Stage()] * len(announced), announced),
             data=worst_data_impacts((*actual.data_impacts(simulations[0]), *data)),
         )
         impact = predictor.impact_with(prediction)

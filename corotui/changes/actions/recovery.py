@@ -9,20 +9,24 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from corotui.changes.actions.model import APPLIED, CHANGE, ActionPlan, ActionStep
+from corotui.changes.actions.model import APPLIED, CHANGE, RELEASE, ActionPlan, ActionStep
 from corotui.changes.actions.move import release_step
 from corotui.changes.actions.planner import Forecast, forecast_action, forecast_steps, plan_with
 from corotui.changes.actions.record import ActionRecord
 from corotui.changes.actions.requests import MaintenanceRequest, MoveRequest
 from corotui.changes.actions.target import interrupted_setback
+from corotui.cluster.phrasing import format_list
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.kind import Interrupted
+from corotui.engine.predict.prediction import failed_simulation
 from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.situation import Situation
+from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.commands import removal_command
 from corotui.stack.pacemaker.moves import MoveConstraint, move_constraints
+from corotui.stack.pacemaker.placement import constraint_subject, hosts_of
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import Simulate
 
@@ -85,7 +89,32 @@ async def forecast_recovery(
         moved_resource=record.moved_resource,
         resumed_route=_route(record, sample),
     )
-    return await forecast_steps(plan, sample, run_scheduler)
+    forecast = await forecast_steps(plan, sample, run_scheduler)
+    if steps[-1].name == RELEASE and forecast.simulations:
+        return await _with_return_of_nodes(forecast, sample.state.asked, run_scheduler)
+    return forecast
+
+
+async def _with_return_of_nodes(forecast: Forecast, node: str, run_scheduler: Simulate) -> Forecast:
+    """Announce it if the service, without its constraint, will follow a node that is down and may be booting."""
+    plan = forecast.plan
+    released = forecast.simulations[-1]
+    absent = tuple(member.name for member in released.after.members if not member.online)
+    if not absent:
+        return forecast
+    try:
+        returned = await run_scheduler(released.cib, Scenario(starting=absent))
+    except WorkError as error:
+        return replace(forecast, risks=(*forecast.risks, failed_simulation(node, error)))
+    for service in released.after.services:
+        if constraint_subject(service) != plan.moved_resource or not service.is_working:
+            continue
+        later = next((item for item in returned.after.services if item.name == service.name), service)
+        hosts = hosts_of(later, returned.after)
+        if hosts and hosts != hosts_of(service, released.after):
+            warning = f"{service.name} will move to {format_list(hosts)} as soon as {format_list(absent)} has rejoined."
+            return replace(forecast, plan=replace(plan, warnings=(*plan.warnings, warning)), consequences=(returned,))
+    return forecast
 
 
 def _route(record: ActionRecord, sample: Sample) -> tuple[str, str] | None:

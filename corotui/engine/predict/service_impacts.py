@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from corotui.engine.predict.impact import ServiceEffect, ServiceImpact
 from corotui.engine.predict.stages import Stage
+from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.placement import (
     loses_synchronous_standby,
@@ -26,6 +27,7 @@ class _StageResult:
         self.stage = stage
         self.before = {service.name: service for service in simulation.before.services}
         self.after = {service.name: service for service in simulation.after.services}
+        self._absent = {node.name for node in simulation.before.nodes if not node.online}
         self._interruptions: dict[str, list[Action]] = {}
         for action in simulation.actions:
             if action.interrupts:
@@ -71,6 +73,16 @@ class _StageResult:
             return loses_synchronous_standby(first.main, self.lost_standbys(first), is_clean=True)
         # Under another primary, any standby may be the synchronous one.
         return any(loses_synchronous_standby(first.main, [node], is_clean=True) for node in first.main.replicas)
+
+    def loses_unseen_standby(self, service: PacemakerService) -> bool:
+        """True if the stage ends a standby that was left running outside the cluster, and that commits may wait for."""
+        main = service.main
+        if main.managed or traits_of(main.agent).software not in (Software.PAF, Software.PGSQL):
+            return False
+        lost = self.touched_instances(service)
+        if lost.isdisjoint(self._absent) or not lost.isdisjoint(main.promoted):
+            return False
+        return not any(node not in lost and replica.can_take_over for node, replica in main.replicas.items())
 
     def relocates(self, service: PacemakerService) -> bool:
         """True if a part of the service, or its promoted role, goes to another node."""
@@ -156,7 +168,8 @@ def _passing_impact(service: PacemakerService, results: Sequence[_StageResult]) 
         impact = replace(impact, nodes=_place(previous), until=tuple(dict.fromkeys(awaited)))
     if any(result.delays_writes(service) for result in results):
         return replace(impact, writes_wait=True)
-    if any(may_lose_synchronous_standby(service.main, result.lost_standbys(service)) for result in results):
+    may_wait = any(may_lose_synchronous_standby(service.main, result.lost_standbys(service)) for result in results)
+    if may_wait or results[0].loses_unseen_standby(service):
         return replace(impact, writes_wait=True, is_wait_unknown=True)
     return impact
 

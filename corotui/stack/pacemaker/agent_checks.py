@@ -11,6 +11,7 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.simulation import ON_COPY
 from corotui.stack.pacemaker.values import is_true
 
 AT_ONCE = 3
@@ -24,18 +25,20 @@ STATES = (RUNNING, STOPPED, PROMOTED, *FAILURES)
 NOT_CONNECTED = 102
 
 _PREAMBLE = f'[ -n "$(daemon_pids pacemakerd)" ] || exit {NOT_CONNECTED}\n'
-_CHECK = RemoteScript(
-    _PREAMBLE
-    + """\
+_MONITOR = """\
 resource=$2
 shift 2
 for setting; do export "OCF_RESKEY_CRM_meta_$setting"; done
 limit 60 crm_resource --force-check --resource "$resource" </dev/null >/dev/null 2>&1
-""",
-    timeout=70.0,
-    name="check-resource",
-)
+"""
+_CHECK = RemoteScript(_PREAMBLE + _MONITOR, timeout=70.0, name="check-resource")
 """Script that runs a resource's monitor action. The arguments after the resource are meta attributes as NAME=VALUE."""
+# An agent may set attributes, so it gets a copy of the stored CIB.
+_CHECK_OUTSIDE = RemoteScript(
+    f"{ON_COPY}cat /var/lib/pacemaker/cib/cib.xml >cib.xml && cd / || exit {NOT_CONNECTED}\n{_MONITOR}",
+    timeout=70.0,
+    name="check-outside",
+)
 # Without --force, Pacemaker would probe the whole group or clone.
 _PROBE = RemoteScript(
     _PREAMBLE + 'limit 60 crm_resource --refresh --force --resource "$2" --node "$3" </dev/null >&2\n',
@@ -47,6 +50,11 @@ _PROBE = RemoteScript(
 async def check_instance(shell: Shell, resource: str, settings: tuple[str, ...]) -> int | None:
     """Return the exit code of the monitor action on the shell's node. Raises the errors of `Shell.run`."""
     return (await _CHECK.run(shell, resource, *settings, purpose=Purpose.POLL)).exit_code
+
+
+async def is_stopped_outside(shell: Shell, resource: str, settings: tuple[str, ...]) -> bool:
+    """True if the agent finds its instance stopped, on a node without Pacemaker. Raises the errors of `Shell.run`."""
+    return (await _CHECK_OUTSIDE.run(shell, resource, *settings, purpose=Purpose.POLL)).exit_code == STOPPED
 
 
 async def request_probe(shell: Shell, resource: str, node: str) -> CommandResult:

@@ -356,6 +356,9 @@ class Queries:
             return Reply(exit_code=NOT_CONNECTED)
         return Reply(exit_code=MONITOR_CODES[self._node.roles.get(resource)])
 
+    def check_outside(self, resource: str, *_settings: str) -> Reply:
+        return Reply(exit_code=MONITOR_CODES[self._node.roles.get(resource)])
+
     def boot_state(self) -> Reply:
         node = self._node
         system = "stopping" if node.is_shutting_down else "running"

@@ -30,10 +30,12 @@ from corotui.engine.observe.waits import HaltedError
 from corotui.engine.predict.expectation import Expectation, unannounced_actions
 from corotui.engine.predict.impact import ServiceEffect
 from corotui.engine.predict.impact_text import describe_actions
+from corotui.engine.predict.sample import Sample
 from corotui.engine.record.journal import RESOURCES
 from corotui.engine.step_effect import LiveCluster, Outlook
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ssh.fanout import NodeResults, attempts, on_each
+from corotui.stack.pacemaker.agent_checks import check_settings, is_stopped_outside
 from corotui.stack.pacemaker.commands import maintenance_command
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.query import fetch_pacemaker
@@ -233,7 +235,7 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
         if not is_settled and not supervisor.downtime.unplanned:
             continue
         unannounced = unannounced_actions(outlook.simulation, run.plan.impact, expectation)
-        unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted])
+        unplanned = await _beyond_recovery(run, [action for action in unannounced if action not in accepted], outlook)
         if not unplanned or (is_settled and _only_starts_unknown_services(run, unplanned)):
             return await _ask_guard(run, outlook)
         if not outlook.missing and not any(action.interrupts for action in unplanned):
@@ -275,16 +277,34 @@ def _only_starts_unknown_services(run: RolloutRun, actions: Sequence[Action]) ->
     return was_unknown and all(action.kind in harmless or action.resource in down for action in actions)
 
 
-async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action]) -> tuple[Action, ...]:
+async def _beyond_recovery(run: RolloutRun, actions: Sequence[Action], outlook: Outlook) -> tuple[Action, ...]:
     """Return those of these actions that do more than recover what has failed during the change."""
     supervisor = run.supervisor
     sample = await supervisor.check_services() if actions else None
+    if actions and supervisor.assumed.pacemaker is None:
+        sample = outlook.sample  # the recovery began while Pacemaker was stopped, so the supervisor has no sample
     if sample is None:
         return tuple(actions)
-    if supervisor.detached_nodes(sample) and not (supervisor.downtime.unplanned and sample.state.fences):
-        # Pacemaker would reset a working node although no service needs that, or start its resources a second time.
-        return tuple(actions)
+    if detached := supervisor.detached_nodes(sample):
+        if not sample.state.fences:
+            return tuple(actions)  # Pacemaker would start the node's resources a second time
+        if not supervisor.downtime.unplanned and not await _has_lost_service(run, detached, sample):
+            return tuple(actions)  # Pacemaker would reset a working node although no service needs that
     return unrelated_actions(actions, supervisor.assumed, sample, supervisor.deviations)
+
+
+async def _has_lost_service(run: RolloutRun, detached: Collection[str], sample: Sample) -> bool:
+    """True if a service has stopped on one of these nodes, which no Pacemaker can report because they have left."""
+    assumed = run.supervisor.assumed
+    for resource in assumed.pacemaker.needed_resources if assumed.pacemaker else ():
+        hosts = [assumed.own_name(node) for node in resource.serving]
+        if len(hosts) != 1 or hosts[0] not in detached:
+            continue
+        settings = check_settings(resource, sample.cib.config)
+        with suppress(CorotuiError):
+            if await is_stopped_outside(run.shells.shell(hosts[0]), resource.name, settings):
+                return True
+    return False
 
 
 def describe_hold(outlook: Outlook | None, unplanned: tuple[Action, ...]) -> Hold:
