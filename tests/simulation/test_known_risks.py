@@ -9,11 +9,6 @@ from tests.support.simulation.scenarios import KnownRiskError, run_scenario
 pytestmark = pytest.mark.root
 
 RISKS = {
-    100025: (
-        "sbd/restart/colleague-stops:node1@102,resource-crashes:node1@122/recover+2/colleague",
-        {"service held down", "missing outage"},
-    ),
-    100067: ("group/qdevice/killed@86,node-dies:node2@between/forget+2/harmless", {"leftover stopped"}),
     100507: ("unfenced/link/node-crashes:node3@22,killed@38/recover+2/first", {"leftover staged file"}),
     200817: (
         "unfenced/member-remove/node-crashes:node2@41,colleague-moves:node2@54/recover+2/colleague/first",
@@ -32,18 +27,8 @@ RISKS = {
         "unfenced/standby/killed@21,node-dies:node2@between,colleague-stops:node3@between/undo+30",
         {"unannounced quorum loss", "unannounced interruption"},
     ),
-    203080: ("preferred/move/killed@25,stop-fails@21/recover+2/colleague", {"unannounced interruption"}),
     203126: ("group/test-kill-corosync/false-fencing@116,queries-fail@135/undo+2", {"false fencing"}),
-    203397: (
-        "corosync/qdevice/node-crashes:node3@68,node-dies:node2@92/forget+2/colleague/first",
-        {"leftover stopped", "leftover unloaded files"},
-    ),
     203441: ("preferred/test-link/killed@73,colleague-stops:node1@86/recover+2/first", {"missing outage"}),
-    203589: (
-        "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
-        {"unannounced hanging writes"},
-    ),
-    203704: ("pair/key/killed@59,node-dies:node1@72/recover+30", {"service held down"}),
     203964: (
         "maintenance/stop/killed@34,colleague-ends-maintenance@between/recover+30/colleague/first",
         {"missing outage"},

@@ -12,6 +12,7 @@ from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.cluster import QUORUM_LOSS, Harm
 from tests.support.simulation.driver import KILLED, SINGLE, Driver, Start
 from tests.support.simulation.node import QDEVICE
+from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.root
 
@@ -109,3 +110,18 @@ def test_nodes_start_the_device_again_if_its_removal_is_killed(start: Start) -> 
     assert not device_nodes(driver)
     driver.cluster.clock.advance(65)
     assert device_nodes(driver) == ["node1", "node2"]
+
+
+SEEDS = {
+    100025: "sbd/restart/colleague-stops:node1@check-resource#19,resource-crashes:node1@fetch-cib#4/recover+2/colleague",
+    100067: "group/qdevice/killed@facts#7,node-dies:node2@between/forget+2/harmless",
+    203080: "preferred/move/stop-fails@pacemaker#3,killed@simulate#5/recover+2/colleague",
+    203397: "corosync/qdevice/node-crashes:node3@ring#8/forget+2/colleague/first",
+    203589: "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
+    203704: "pair/key/killed@after-systemctl#2,node-dies:node1@runs-pacemaker#1/recover+30",
+}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_interrupted_change_violates_no_invariant(seed: int) -> None:
+    run_safely(SEEDS[seed])

@@ -70,6 +70,14 @@ def test_primary_that_was_promoted_by_hand_stays_if_its_agent_updates_the_scores
     assert [item for item in driver.cluster.operations if item[1] in ("db", "vip")] == [("node1", "db", "start", 0)]
 
 
+def test_primary_that_was_stopped_by_hand_is_recovered_in_place_without_a_probe(start: Start) -> None:
+    driver = in_maintenance(start, layout="promotable")
+    del driver.cluster.nodes["node1"].roles["db"]
+    driver.run("maintenance", "off", "--yes", "--allow-harmless")
+    assert (effects(driver), driver.cluster.hosts("db")) == ([("starts", ("node1",))], ["node1"])
+    assert not any("--refresh" in line for line in driver.cib_changes)
+
+
 def test_demotion_of_a_primary_that_was_promoted_by_hand_is_refused(start: Start) -> None:
     driver = in_maintenance(start, layout="promotable")
     switch_over_by_hand(driver)

@@ -202,6 +202,7 @@ def compare_results(
     """Compare the exit codes of the checks with Pacemaker's last results. Pure."""
     config = sample.cib.config
     active = {resource for (resource, _), code in codes.items() if code in (RUNNING, PROMOTED)}
+    promoted = {resource for (resource, _), code in codes.items() if code == PROMOTED}
     found = []
     unchecked = []
     unprobed = []
@@ -215,6 +216,10 @@ def compare_results(
         # If only a node is in maintenance, Pacemaker replaces an instance elsewhere as soon as a probe misses it.
         has_moved = resource.name in active and not resource.is_clone
         may_probe = sample.state.maintenance or not was_active or has_moved or code in (RUNNING, PROMOTED)
+        # A failed monitor restarts a primary in place. After a probe, PAF would hold an election, which it would lose.
+        is_lost_primary = node in resource.promoted and resource.name not in promoted
+        if is_lost_primary and code in (STOPPED, *FAILURES) and resource.is_monitored:
+            may_probe = False
         if code is None or code not in STATES:
             if not may_probe:
                 unprobed.append(instance)
