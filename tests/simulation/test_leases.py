@@ -113,7 +113,8 @@ def test_nodes_start_the_device_again_if_its_removal_is_killed(start: Start) -> 
 
 
 SEEDS = {
-    100025: "sbd/restart/colleague-stops:node1@check-resource#19,resource-crashes:node1@fetch-cib#4/recover+2/colleague",
+    100025: "sbd/restart/colleague-stops:node1@check-resource#19,"
+    "resource-crashes:node1@fetch-cib#4/recover+2/colleague",
     100067: "group/qdevice/killed@facts#7,node-dies:node2@between/forget+2/harmless",
     203080: "preferred/move/stop-fails@pacemaker#3,killed@simulate#5/recover+2/colleague",
     203397: "corosync/qdevice/node-crashes:node3@ring#8/forget+2/colleague/first",
