@@ -253,7 +253,9 @@ async def test_forget_closes_interrupted_change_of_quorum_device(
         journal.begin(change.title, change.to_json())
     outcome = await forget(Shells(machines), directory)
     assert (outcome.status, interrupted_change(directory), machines.interrupted) == (RolloutStatus.FORGOTTEN, None, "")
-    assert ("Quorum device" in outcome.problems, "node1" in outcome.problems) == (True, has_rollout)
+    assert "Quorum device" in outcome.problems
+    assert "quorum device" in outcome.problems["node1"]
+    assert outcome.problems["node1"].startswith(("corosync has not loaded", "it may lack")) is not has_rollout
 
 
 async def test_forget_lists_maintenance_mode_and_stopped_daemons(
