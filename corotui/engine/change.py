@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
 
 from corotui.classes import dataclass
-from corotui.cluster.dataclass_json import encode
+from corotui.cluster.dataclass_json import decode, encode
 from corotui.directory.approvals import runnable_ready_commands
+from corotui.directory.files import LocalWriteError
 from corotui.engine.approve.approval import Approved, P, raise_if_changed, verify
 from corotui.engine.approve.conflicts import ANY_CHANGE, Intent
 from corotui.engine.approve.harms import DOWNTIME, Accepted, Harm
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.guard import Guard
+from corotui.engine.observe.check_log import CheckLog
+from corotui.engine.observe.service_checks import ServiceWatch
+from corotui.engine.observe.service_tests import approved_tests
 from corotui.engine.outcome import Outcome
-from corotui.engine.record.journal import ACCEPTED, CHECKED_SERVICES, Journal, RunRecord, RunState
+from corotui.engine.record.journal import ACCEPTED, CHECK_LOG, CHECKED_SERVICES, Journal, RunRecord, RunState
 from corotui.engine.record.recorder import Recorder, locked
 from corotui.engine.record.steps import JournaledRun
 from corotui.engine.record.unfinished import own_runs
@@ -44,6 +50,9 @@ class LockedChange:
     interrupted: RunRecord | None
     """The run that a recovery continues, as it was left."""
     accepted: Accepted
+    waiting_writes: tuple[str, ...] = ()
+    """The services whose writes may wait for a standby, as the plan has announced."""
+    is_undo: bool = False
     run_id: int = 0
 
     @cached_property
@@ -51,6 +60,22 @@ class LockedChange:
         directory = self.site.directory
         commands = runnable_ready_commands(directory.path, directory.read_cluster())
         return Guard(self.accepted, commands, self._save_accepted)
+
+    @cached_property
+    def clients(self) -> ServiceWatch:
+        """The services' checks and probes, for each `Supervisor` of the change."""
+        log = CheckLog()
+        if self.interrupted is not None:
+            with suppress(KeyError, ValueError):  # the record on the nodes, or of an earlier release, has none
+                log = decode(CheckLog, self.interrupted.plan[CHECK_LOG])
+        log = replace(log, waiting_writes=tuple(dict.fromkeys((*log.waiting_writes, *self.waiting_writes))))
+        tests = approved_tests(self.site.directory, self.site.report)
+        # A recovery that continues must not excuse a failure that the change may have caused.
+        return ServiceWatch(tests, log, self._save_checks, excuses_failures=self.interrupted is None or self.is_undo)
+
+    def _save_checks(self, log: CheckLog) -> None:
+        with suppress(LocalWriteError):  # the next step reports that
+            self.journal.update_plan(self.run_id, {CHECK_LOG: encode(log)})
 
     def _approval(self) -> dict[str, object]:
         return {ACCEPTED: encode(self.guard.accepted), CHECKED_SERVICES: sorted(self.guard.ready_commands)}
@@ -109,7 +134,9 @@ async def run_change(
                 recorder.raise_conflicts(intent)
             await verify(approved, plan_again)
             interrupted = _claim(plan, journal, recorder) if isinstance(plan, RecoveryPlan) else None
-            change = LockedChange(site, journal, recorder, interrupted, _accepted(approved))
+            waiting = tuple(item.service for item in plan.impact.services if item.writes_wait)
+            is_undo = isinstance(plan, RecoveryPlan) and plan.undo
+            change = LockedChange(site, journal, recorder, interrupted, _accepted(approved), waiting, is_undo)
             return await run_to_safe_point(_run_and_close(change, work), site.stop.request)
 
 

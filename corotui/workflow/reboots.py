@@ -135,7 +135,7 @@ class Reboots(Operations):
         plan = await plan_reboot_recovery(change, situation, shells, self._expected(situation), undo=undo)
         warnings = replacement_warnings(record.request.report_path)
         if record.probe:
-            warnings.append("The probe does not run during a recovery.")
+            warnings.append("The probe measures no outage during a recovery.")
         return replace(plan, sentences=(*failure, *plan.sentences, *warnings))
 
     async def recover(self, approved: Approved[RecoveryPlan], plan_again: PlanRecovery) -> Outcome:

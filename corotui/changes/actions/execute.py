@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
-from dataclasses import replace
 
 from corotui.changes.actions.model import ActionPlan
 from corotui.changes.actions.record import ActionRecord
@@ -17,8 +15,7 @@ from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.guard import refused_step
 from corotui.engine.kind import as_recovered
-from corotui.engine.observe.probe import CLIENT_LIMIT, Prober, probing, with_probe_result
-from corotui.engine.observe.waits import HaltedError, Waits
+from corotui.engine.observe.probe import probing, with_probe_result
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import RunState
 from corotui.engine.site import Site
@@ -40,12 +37,13 @@ async def execute_action(
 
     async def work(change: LockedChange) -> Ending:
         steps = await change.begin(plan.title, ActionRecord.of(plan).to_json())
-        run = ActionRun(plan, steps, change.guard, site.stop)
+        change.clients.include(prober)
+        run = ActionRun(plan, steps, change.guard, site.stop, change.clients)
         outcome = await run.run()
         if run.obstacle:
             return Ending(refused_step(run.obstacle), RunState.UNDONE)
         if prober is not None:
-            outcome = await _with_client(outcome, prober, site)
+            outcome = with_probe_result(outcome, prober.result())
         return Ending(outcome, _final_state(run, outcome, RunState.DONE))
 
     intent = action_intent(plan.request)
@@ -57,20 +55,6 @@ async def execute_action(
         )
 
 
-async def _with_client(outcome: Outcome, prober: Prober, site: Site) -> Outcome:
-    """Return the outcome with the probe's result. A completed move has failed if the client does not recover."""
-    obstacle = ""
-    if outcome.status is RolloutStatus.DONE:
-        waits = Waits(site.report, site.stop)
-        with suppress(HaltedError):
-            obstacle = await waits.wait("the probe to succeed", CLIENT_LIMIT, prober.wait_for_success(CLIENT_LIMIT))
-    outcome = with_probe_result(outcome, prober.result())
-    if not obstacle:
-        return outcome
-    next_step = f"Check why {obstacle}."
-    return replace(outcome, status=RolloutStatus.FAILED, ran_all_steps=True, next_step=next_step)
-
-
 async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:
     """Run the steps that finish or revert an interrupted action."""
     plan = recovery.rest
@@ -79,7 +63,7 @@ async def resume_action(recovery: RecoveryPlan, change: LockedChange) -> Ending:
     steps = await change.resume()
     if not plan.steps:
         return Ending(as_recovered(Outcome(RolloutStatus.DONE, plan.result), recovery), success)
-    run = ActionRun(plan, steps, change.guard, change.site.stop)
+    run = ActionRun(plan, steps, change.guard, change.site.stop, change.clients)
     outcome = await run.run()
     if run.obstacle:
         return Ending(refused_step(run.obstacle), RunState.OPEN)

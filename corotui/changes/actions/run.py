@@ -25,6 +25,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.engine.guard import Guard, GuardedStep
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.observe.history_check import History, history_differences, newly_fenced, read_first_history
+from corotui.engine.observe.service_checks import ServiceWatch
 from corotui.engine.observe.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError
@@ -62,7 +63,9 @@ class ActionRun:
     The caller holds the locks and ends the run in the journal, so an action can be one part of a longer change.
     """
 
-    def __init__(self, plan: ActionPlan, steps: JournaledRun, guard: Guard, stop: StopRequest) -> None:
+    def __init__(
+        self, plan: ActionPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ServiceWatch
+    ) -> None:
         assert plan.expected_ring is not None
         self._plan = plan
         self._steps = steps
@@ -71,7 +74,9 @@ class ActionRun:
         watched = Supervised(
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
-        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        if isinstance(plan.request, MaintenanceRequest) and plan.request.is_on:
+            clients = ServiceWatch()  # the emergency brake changes no service, and a hung check must not delay it
+        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop, clients)
         self._is_blind = False  # True if the last query has failed
         self._result = ActionResult()
         self._before = History()
@@ -107,6 +112,8 @@ class ActionRun:
                     await self._run_step(step, cib)
             with suppress(HaltedError):
                 await self._confirm_nodes()
+                if self._result.has_changed and not supervisor.waits.abandoned:
+                    await supervisor.check_clients()
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, self._verify())
         result = replace(
@@ -119,7 +126,7 @@ class ActionRun:
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
         )
-        return describe_result(self._plan, result)
+        return supervisor.clients.with_way_back(describe_result(self._plan, result))
 
     @property
     def _has_given_up(self) -> bool:

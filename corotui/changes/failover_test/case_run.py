@@ -39,6 +39,7 @@ from corotui.engine.cycle.returning import ReturningNode
 from corotui.engine.cycle.run import CycleRun
 from corotui.engine.cycle.system import read_boot_state
 from corotui.engine.guard import GuardedStep
+from corotui.engine.observe.check_log import with_check_failures
 from corotui.engine.observe.probe import BASELINE_LIMIT, CLIENT_LIMIT, Prober, outage_seconds
 from corotui.engine.observe.supervision import Supervised
 from corotui.engine.observe.waits import HaltedError
@@ -81,6 +82,7 @@ class CaseRun:
         run = self._run
         (await on_each(run.expected_ring.nodes, run.lock.ensure)).raise_first()
         await gates.wait_until_healthy(run)
+        await run.supervisor.begin_client_checks()
         if self._prober is not None:
             self._prober.attempts.clear()
             await run.until("the probe to succeed", BASELINE_LIMIT, partial(self._find_client_obstacle, time.time()))
@@ -267,6 +269,7 @@ class CaseRun:
                     await restoration.wait_until_healthy()
                 kind = CaseProblemKind.CLIENT_OUTAGE
                 await run.until("the probe to succeed", CLIENT_LIMIT, partial(self._find_client_obstacle, time.time()))
+                await restoration.wait_for_clients()
                 step.detail = "the cluster is healthy"
         except (HaltedError, LocalWriteError):
             raise
@@ -299,7 +302,7 @@ class CaseRun:
             problems=tuple(problems),
             times=watch.times,
             moves=watch.moves,
-            outages=watch.outages,
+            outages=with_check_failures(watch.outages, self._run.supervisor.clients.log.since(watch.began)),
             writes=self._run.supervisor.writes.log,
             client_outage=outage,
         )

@@ -118,6 +118,7 @@ async def _run(test: FailoverRun, work: Awaitable[None]) -> Ending:
         test.update(stop=f"{place}{error.what.rstrip('.')}.")
     record = test.record
     outcome = describe_end(record, is_interrupted=isinstance(failure, HaltedError) or test.context.stop.requested)
+    outcome = test.context.clients.with_way_back(outcome)
     outcome = deliver_report(
         failover_report(record, outcome, time.time()), record.report_path, test.context.steps.report
     )

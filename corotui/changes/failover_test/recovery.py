@@ -18,6 +18,7 @@ from corotui.changes.failover_test.text import describe_places
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.kind import CheckedRecord, Interrupted
+from corotui.engine.observe.check_log import with_check_failures
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import Availability, ServiceObserver
 from corotui.engine.predict.assumptions import Assumptions
@@ -83,7 +84,8 @@ async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
             await _restore(test, restoration)
         await restoration.run.supervisor.see_last_writes()
     finally:
-        result = replace(current, outages=observer.availability.outages, writes=writes.log)
+        outages = with_check_failures(observer.availability.outages, test.context.clients.log.since(current.began))
+        result = replace(current, outages=outages, writes=writes.log)
         test.update(results=(*test.record.results[:-1], result))
     await add_log_evidence(test)
 
@@ -97,6 +99,7 @@ async def _restore(test: FailoverRun, restoration: Restoration) -> None:
     test.update(is_open=False)
     async with run.step(CaseStep.VERIFY, "") as step:
         await restoration.wait_until_healthy()
+        await restoration.wait_for_clients()
         step.detail = "the cluster is healthy"
 
 

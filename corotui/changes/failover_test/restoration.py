@@ -19,13 +19,15 @@ from corotui.engine.cycle.run import CycleContext, CycleRun
 from corotui.engine.cycle.scores import Probation
 from corotui.engine.cycle.system import BootState
 from corotui.engine.cycle.takeover import stuck_services
+from corotui.engine.observe.deviation_text import describe_deviations
+from corotui.engine.observe.deviations import is_about_clients
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import ServiceObserver
 from corotui.engine.observe.supervision import Supervised
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.predict.assumptions import Assumptions, Instance
 from corotui.engine.predict.sample import Sample
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, WorkError
 from corotui.monitor.health import BUSY
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
@@ -137,6 +139,14 @@ class Restoration:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""
         async with in_background(self._restart_after_exit()):
             await gates.wait_until_healthy(self.run, is_patient=True, probation=Probation(self._plan.pacemaker_name))
+
+    async def wait_for_clients(self) -> None:
+        """Raise WorkError unless the services' checks and probes pass. Call this once the cluster is healthy."""
+        supervisor = self.run.supervisor
+        supervisor.expect_back([self._plan.target])
+        await supervisor.check_clients()
+        if failures := describe_deviations(filter(is_about_clients, supervisor.deviations)):
+            raise WorkError(" ".join(failures).rstrip("."), changed="")
 
     async def _restart_after_exit(self) -> None:
         """Start the fenced node's stack once more. Pacemaker exits if it hears of its own node's fencing."""

@@ -36,7 +36,7 @@ async def execute_fencing(
         if isinstance(plan.request, InstallAgentRequest):  # it can simply be repeated, so it needs no journal
             return Ending(await _install(plan, plan.request.agent, site.shells, site.report))
         steps = await change.begin(plan.title, FencingRecord.of(plan).to_json())
-        run = FencingRun(plan, steps, change.guard, site.stop)
+        run = FencingRun(plan, steps, change.guard, site.stop, change.clients)
         outcome = await run.run()
         return Ending(outcome, run.ends_as)
 
@@ -46,7 +46,7 @@ async def execute_fencing(
 async def resume_fencing(recovery: RecoveryPlan, change: LockedChange) -> Ending:
     """Run the steps that finish or roll back an interrupted change to fencing."""
     assert isinstance(recovery.rest, FencingPlan)
-    run = FencingRun(recovery.rest, await change.resume(), change.guard, change.site.stop)
+    run = FencingRun(recovery.rest, await change.resume(), change.guard, change.site.stop, change.clients)
     outcome = await run.run()
     state = run.ends_as
     if state is RunState.UNDONE:  # the recovery did not begin, so the interrupted change is still there

@@ -24,6 +24,7 @@ from corotui.engine.nodes.fence_secrets import (
 from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
 from corotui.engine.observe.deviations import DeviationKind
 from corotui.engine.observe.history_check import History, history_differences, read_first_history
+from corotui.engine.observe.service_checks import ServiceWatch
 from corotui.engine.observe.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError
@@ -58,10 +59,12 @@ _RECOVER = "Run `corotui recover` to finish the change, or `corotui recover --un
 class FencingRun:
     """One change to fencing in progress. The caller holds the locks, and ends the run in the journal as `ends_as`."""
 
-    def __init__(self, plan: FencingPlan, steps: JournaledRun, guard: Guard, stop: StopRequest) -> None:
+    def __init__(
+        self, plan: FencingPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ServiceWatch
+    ) -> None:
         assert plan.expected_ring is not None
         watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")
-        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop)
+        self._supervisor = Supervisor(watched, steps.shells, steps.report, stop, clients)
         self._plan = plan
         self._steps = steps
         self._guard = guard
@@ -86,9 +89,9 @@ class FencingRun:
                 outcome = await self._after_error(error)
             with suppress(HaltedError):
                 await self._wait("the state of the services", _QUERY_LIMIT, supervisor.check_services())
-        outages = supervisor.downtime.outages if supervisor.is_disturbed else supervisor.downtime.ongoing
+        outages = supervisor.outages if supervisor.is_disturbed else supervisor.notable_outages
         sentences = [
-            *describe_downtime((*outages, *supervisor.writes.waits)),
+            *describe_downtime(outages),
             *describe_deviations(supervisor.deviations),
         ]
         sentences += filter(None, (supervisor.waits.timed_out, outcome.what))
@@ -96,7 +99,8 @@ class FencingRun:
             outcome = replace(outcome, status=RolloutStatus.FAILED, next_step="Run `corotui doctor`.")
             self.ends_as = RunState.FAILED
         deviations = tuple(supervisor.deviations)
-        return replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.outages)
+        outcome = replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.outages)
+        return supervisor.clients.with_way_back(outcome)
 
     @property
     def _nodes(self) -> list[str]:
@@ -127,6 +131,7 @@ class FencingRun:
             if self._stop.requested or self._supervisor.is_disturbed:
                 raise HaltedError("The change was stopped.", changed="")
             differences = await self._report(step.name, self._run_step(step))
+            await self._supervisor.check_clients()
         differences = await self._verify(differences)
         if plan.unused_scripts:
             left = await self._report(CLEAN_UP, self._delete_scripts())

@@ -108,6 +108,8 @@ class NodeReboot:
             if run.request.check:
                 await gates.wait_until_healthy(run)
                 await pass_check(run, self._node, may_wait=run.record.has_begun)
+            if run.record.has_begun:
+                await run.require_clients()
             await gates.wait_until_healthy(run, self._drain.find_obstacle)
             step.detail = "the cluster is healthy"
         run.raise_if_stopped()
@@ -124,6 +126,7 @@ class NodeReboot:
             async with run.step(RebootStep.DRAIN, self._node) as step:
                 step.detail = await self._drain.empty()
                 step.is_skipped = not step.detail
+                await run.require_clients()
             run.raise_if_stopped()
             await self._departure.leave()
         if not self._progress.is_held and not self._progress.has_run_command:
@@ -141,7 +144,7 @@ class NodeReboot:
     async def _raise_if_needed_back(self) -> None:
         """Raise SurpriseError if anything else has failed. The cluster then needs the node more than its reboot."""
         await self._run.supervisor.check_members()
-        self._run.raise_if_disturbed()
+        await self._run.require_clients()
 
     async def _reboot(self) -> None:
         run = self._run
@@ -203,6 +206,8 @@ class NodeReboot:
         """Wait for a healthy cluster. If that fails, the next recovery makes a new plan, which can accept the fault."""
         try:
             await gates.wait_until_healthy(self._run, self._drain.find_unsettled)
+            self._run.supervisor.expect_back([self._node])
+            await self._run.require_clients()
         except HaltedError:
             raise
         except WorkError:

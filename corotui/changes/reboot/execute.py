@@ -26,14 +26,14 @@ from corotui.engine.change import Ending, LockedChange, run_change
 from corotui.engine.cycle import gates
 from corotui.engine.cycle.run import CycleContext, NodeAccess, SurpriseError
 from corotui.engine.observe.deviations import DeviationKind
-from corotui.engine.observe.probe import CLIENT_LIMIT, probing
+from corotui.engine.observe.probe import probing
 from corotui.engine.observe.waits import HaltedError
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import RunRecord, RunState
 from corotui.engine.record.report_file import deliver_report
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
-from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.errors import CorotuiError, RefusedError
 from corotui.monitor.health import HealthKind, ring_problems
 from corotui.monitor.services.client_probe import describe_probe
 
@@ -57,6 +57,7 @@ async def execute_reboot(
         steps = await change.begin(plan.title, record.to_json())
         run = RebootRun(plan, record, CycleContext.of(change, steps, access))
         run.prober = prober
+        change.clients.include(prober)
         return await _run(run)
 
     async with probing(plan.request.probe) as prober:
@@ -111,9 +112,12 @@ async def _run(run: RebootRun, *, is_undo: bool = False) -> Ending:
     end = await _supervised(run, is_undo)
     causes = " ".join(describe_causes(end)) if end.errors else ""
     if end.errors:
-        run.record = replace(run.record, stops=(*run.record.stops, f"{format_datetime(time.time())}: {causes}"))
+        # The record goes to the nodes and into the report, so it has no output of a check.
+        plain = replace(end, deviations=tuple(replace(item, detail="") for item in end.deviations))
+        stop = f"{format_datetime(time.time())}: {' '.join(describe_causes(plain))}"
+        run.record = replace(run.record, stops=(*run.record.stops, stop))
     run.save()
-    outcome = describe_end(replace(end, record=run.record))
+    outcome = run.supervisor.clients.with_way_back(describe_end(replace(end, record=run.record)))
     if end.errors and not run.record.has_begun:
         state = RunState.UNDONE
         if outcome.status is RolloutStatus.FAILED and not is_undo:
@@ -137,7 +141,7 @@ async def _supervised(run: RebootRun, is_undo: bool) -> RebootEnd:
             surprise = error.__cause__
             errors = (surprise, error) if isinstance(surprise, SurpriseError) else (error,)
         # An outage may have begun or ended since an earlier process saw the services.
-        if errors or is_undo or any(outage.until is None for outage in run.record.availability.outages):
+        if errors or is_undo or any(outage.until is None for outage in run.record.outages):
             await _query_final_state(run)
     deviations = tuple(item for item in supervisor.deviations if item.kind is not DeviationKind.NODE_UNREACHABLE)
     state = None if supervisor.is_blind or supervisor.last is None else supervisor.last.state
@@ -162,22 +166,13 @@ async def _reboot_nodes(run: RebootRun) -> None:
         if previous:
             await _pause(run, previous, cycle.node)
         await NodeReboot(run, cycle).run()
-        await _wait_for_client(run)
         previous = cycle.node
     if run.request.check or not previous:
         async with run.step(RebootStep.CHECK, "") as step:
             await gates.wait_until_healthy(run)
             await pass_check(run, "", may_wait=True)
+            await run.require_clients()
             step.detail = "the cluster is healthy"
-
-
-async def _wait_for_client(run: RebootRun) -> None:
-    """Raise WorkError unless the probe succeeds again. No further node may go down while clients are failing."""
-    if run.prober is None:
-        return
-    obstacle = await run.wait("the probe to succeed", CLIENT_LIMIT, run.prober.wait_for_success(CLIENT_LIMIT))
-    if obstacle:
-        raise WorkError(f"The cluster is healthy, but {obstacle}", changed="")
 
 
 async def _pause(run: RebootRun, previous: str, node: str) -> None:
@@ -196,6 +191,7 @@ async def _undo(run: RebootRun) -> None:
     for cycle in run.record.cycles:
         if current is not None and cycle.node == current.node:
             await NodeReboot(run, cycle).undo()
+            await run.supervisor.check_clients()
 
 
 def _with_report(outcome: Outcome, record: RebootRecord, report: EventSink) -> Outcome:

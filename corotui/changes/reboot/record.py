@@ -15,8 +15,9 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.redaction import password_spans
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.system import BootState, PackageChange
+from corotui.engine.observe.check_log import CheckLog, with_check_failures
 from corotui.engine.observe.hanging_writes import WriteLog
-from corotui.engine.observe.outages import Availability
+from corotui.engine.observe.outages import Availability, MeasuredOutage
 from corotui.engine.observe.probe import ProbeResult
 from corotui.engine.record.journal import ALLOWS_REPAIRS, DRAINED_NODES, HELD_NODES, IS_PORTABLE, JOB
 from corotui.engine.record.report import ReportedDevice
@@ -133,6 +134,12 @@ class RebootRecord:
     recovered_by: str = ""
     """The operator of the last recovery. A recovery runs no probe."""
     writes: WriteLog = field(default_factory=WriteLog)
+    checks: CheckLog = field(default_factory=CheckLog)
+
+    @property
+    def outages(self) -> tuple[MeasuredOutage, ...]:
+        """The outages that Pacemaker or a service's check has shown."""
+        return with_check_failures(self.availability.outages, self.checks)
 
     def progress_of(self, node: str) -> NodeProgress:
         """Return the progress of a node, which may not have begun."""

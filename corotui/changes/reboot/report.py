@@ -64,7 +64,7 @@ def _recoveries(record: RebootRecord) -> Iterator[RecoveryTime]:
     probed = record.probed
     if record.availability.services or probed is not None or not record.cycles:
         yield RecoveryTime(0.0, 0.0)  # without an outage, the target is met
-    yield from recovery_times(record.availability.outages, record.writes)
+    yield from recovery_times(record.outages, record.writes)
     if record.remaining:
         yield RecoveryTime()
     if probed is None:
@@ -111,7 +111,7 @@ def _details(record: RebootRecord) -> dict[str, object]:
         "check": redact(record.request.check),
         "log": log_path(record.job) if record.request.command else None,
         "nodes": nodes,
-        "outages": encode((*record.availability.outages, *record.writes.waits)),
+        "outages": encode((*record.outages, *record.writes.waits)),
         "writes_not_verified": encode(record.writes.blind),
         "probed": encode(record.probed),
         "recovered_by": record.recovered_by or None,
@@ -123,9 +123,9 @@ def _sections(record: RebootRecord) -> Iterator[ReportBlock]:
     yield ReportHeading("Nodes")
     yield ReportTable(("Node", "Result", "Began", "Ended", "Kernel before", "Kernel after"), list(_node_rows(record)))
     availability = record.availability
-    if availability.services or availability.outages:
+    if availability.services or record.outages:
         yield ReportHeading("Outages")
-        yield outage_table(availability.outages, record.writes, availability.services)
+        yield outage_table(record.outages, record.writes, availability.services)
     if record.probed is not None:
         yield from _probe_blocks(record.probed, is_complete=not record.recovered_by)
     if record.stops:

@@ -46,11 +46,11 @@ class RebootEnd:
 def describe_end(end: RebootEnd) -> Outcome:
     """Return the outcome of a run."""
     record = end.record
-    outages = record.availability.outages
+    outages = record.outages
     unknown = []
     if end.state is None and not end.errors:
-        unknown = [outage.service for outage in outages if outage.until is None]
-        outages = tuple(outage for outage in outages if outage.until is not None)
+        unknown = [outage.service for outage in outages if outage.until is None and not outage.is_from_client]
+        outages = tuple(outage for outage in outages if outage.until is not None or outage.is_from_client)
     down = [outage.service for outage in outages if outage.until is None]
     outages += record.writes.waits
     outcome = Outcome(RolloutStatus.DONE, "", deviations=end.deviations, outages=outages)

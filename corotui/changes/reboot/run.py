@@ -54,7 +54,7 @@ class RebootRun(CycleRun):
 
     def save(self) -> None:
         """Write the record to the journal."""
-        self.record = replace(self.record, writes=self.supervisor.writes.log)
+        self.record = replace(self.record, writes=self.supervisor.writes.log, checks=self.supervisor.clients.log)
         if self.prober is not None:
             self.record = replace(self.record, probed=self.prober.result())
         self.steps.journal.update_plan(self.steps.run_id, self.record.to_json())

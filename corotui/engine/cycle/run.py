@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import replace
+from dataclasses import field, replace
 from typing import TypeVar
 
 from corotui.classes import dataclass
@@ -15,6 +15,7 @@ from corotui.cluster.phrasing import format_span
 from corotui.engine.change import LockedChange
 from corotui.engine.guard import Guard
 from corotui.engine.observe.deadline import ProgressDeadline
+from corotui.engine.observe.service_checks import ServiceWatch
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError, Waits
 from corotui.engine.predict.sample import Sample
@@ -82,11 +83,13 @@ class CycleContext:
     lock: ClusterLock
     stop: StopRequest
     guard: Guard
+    clients: ServiceWatch = field(default_factory=ServiceWatch)
 
     @classmethod
     def of(cls, change: LockedChange, steps: JournaledRun, access: NodeAccess) -> CycleContext:
         """Return the context of a run that has begun or was resumed."""
-        return cls(steps, replace(access, shells=steps.shells), change.lock, change.site.stop, change.guard)
+        access = replace(access, shells=steps.shells)
+        return cls(steps, access, change.lock, change.site.stop, change.guard, change.clients)
 
 
 class CycleRun:
@@ -110,7 +113,9 @@ class CycleRun:
         self.uses_pacemaker = bool(watched.assumed.pacemaker_names)
         self.tolerated: tuple[HealthProblem, ...] = ()
         """The problems that the operator has accepted."""
-        self.supervisor = Supervisor(watched, context.access.shells, context.steps.report, context.stop)
+        self.supervisor = Supervisor(
+            watched, context.access.shells, context.steps.report, context.stop, context.clients
+        )
 
     def shell(self, node: str) -> Shell:
         """Return the shell of a node. The supervisor does not notice if its connection is lost."""
@@ -203,6 +208,11 @@ class CycleRun:
         """Raise SurpriseError if the supervisor has seen a deviation. A lost SSH connection is not one."""
         if self.supervisor.is_disturbed:
             raise DeviatedError("The cluster has deviated from the plan")
+
+    async def require_clients(self) -> None:
+        """Wait for the services' checks and probes. Raises SurpriseError if one fails, or after another deviation."""
+        await self.supervisor.check_clients()
+        self.raise_if_disturbed()
 
     def raise_if_stopped(self) -> None:
         """Raise StoppedError if the operator has interrupted the run."""

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.engine.observe.deviations import Deviation, DeviationKind
-from corotui.engine.observe.outages import MeasuredOutage, OutageCause
+from corotui.engine.observe.outages import MeasuredOutage, OutageCause, Witness
 from corotui.stack.pacemaker.status import Pacemaker
 
 _MAX_SENTENCES = 6
@@ -17,8 +17,14 @@ _CAUSES = {OutageCause.SOMEONE_ELSE: " because of someone else's change", Outage
 def describe_deviation(deviation: Deviation) -> str:
     """Return one sentence about what happened."""
     nodes = format_list(deviation.nodes, most=MAX_NAMES)
+    place = f" on {nodes}" if nodes else ""
+    error = f" ({deviation.detail})" if deviation.detail else ""
+    probe = f"The probe of {deviation.subject}" if deviation.subject else "The probe"
     sentences = {
         DeviationKind.SERVICE_DOWN: f"{deviation.subject} is down.",
+        DeviationKind.CHECK_FAILED: f"The check of {deviation.subject} failed{place}{error}.",
+        DeviationKind.PROBE_FAILED: f"{probe} failed from this machine{error}.",
+        DeviationKind.CHECK_NOT_RUN: f"The check of {deviation.subject} could not run{place}{error}.",
         DeviationKind.RESOURCE_FAILED: f"{deviation.subject} has failed on {nodes}.",
         DeviationKind.RESOURCE_STOPPED: f"{deviation.subject} stopped or was demoted on {nodes}.",
         DeviationKind.NODE_LOST: f"{nodes} left the cluster unexpectedly.",
@@ -84,7 +90,7 @@ def _describe_stops(outages: Collection[MeasuredOutage], state: Pacemaker | None
             since = f"{format_clock(outage.since)} or earlier{_CAUSES.get(outage.cause, '')}"
             if outage.cause is OutageCause.EARLIER:
                 since = "before this change"
-            by_time.setdefault(since, []).append(outage.service)
+            by_time.setdefault(since + _according_to(outage), []).append(outage.service)
     sentences = []
     for since, names in by_time.items():
         sentences.append(f"{format_list(names)} {'has' if len(names) == 1 else 'have'} been down since {since}.")
@@ -114,8 +120,12 @@ def _describe_periods(outages: Sequence[MeasuredOutage]) -> str:
         period = f"from {format_clock(outage.since)} until {format_clock(outage.until)} ({length})"
         if outage.cause is OutageCause.FAILURE:
             period = f"from {format_clock(outage.since)} or earlier until {format_clock(outage.until)}"
-        periods.append(period + _CAUSES.get(outage.cause, ""))
+        periods.append(period + _CAUSES.get(outage.cause, "") + _according_to(outage))
     return ", and ".join(periods)
+
+
+def _according_to(outage: MeasuredOutage) -> str:
+    return "" if outage.seen_by is Witness.PACEMAKER else f", according to the {outage.seen_by}"
 
 
 def _describe_ended(name: str, periods: str, state: Pacemaker | None) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
@@ -21,6 +21,10 @@ class DeviationKind(StrEnum):
     """How the cluster differs from what the plan assumed, most important first. The values appear in JSON."""
 
     SERVICE_DOWN = "service-down"
+    CHECK_FAILED = "check-failed"
+    PROBE_FAILED = "probe-failed"
+    CHECK_NOT_RUN = "check-not-run"
+    """A check has passed earlier in the change, and cannot be run now."""
     RESOURCE_FAILED = "resource-failed"
     RESOURCE_STOPPED = "resource-stopped"
     """An instance has stopped or was demoted, without a recorded failure."""
@@ -47,6 +51,13 @@ class Deviation:
     """The service or resource, or "" if the deviation concerns nodes or the whole cluster."""
     nodes: tuple[str, ...] = ()
     """The nodes, by corotui's name."""
+    detail: str = field(default="", compare=False)
+    """The error of a check or a probe."""
+
+
+def is_about_clients(deviation: Deviation) -> bool:
+    """True for the deviation of a service's check or probe."""
+    return deviation.kind in (DeviationKind.CHECK_FAILED, DeviationKind.PROBE_FAILED, DeviationKind.CHECK_NOT_RUN)
 
 
 def ring_deviations(assumed: Assumptions, ring: Ring, away: Collection[str]) -> set[Deviation]:

@@ -47,6 +47,14 @@ class OutageCause(StrEnum):
     UNKNOWN = "unknown"
 
 
+class Witness(StrEnum):
+    """What has shown an outage. The values appear in JSON and in the journal."""
+
+    PACEMAKER = "pacemaker"
+    CHECK = "check"
+    PROBE = "probe"
+
+
 @dataclass(frozen=True, slots=True)
 class MeasuredOutage:
     """One interval in which a service was down or its writes hung, in Unix seconds by this machine's clock."""
@@ -62,6 +70,12 @@ class MeasuredOutage:
     """True if the time of a query stands in for that of an operation, so the outage may have been shorter."""
     writes_hung: bool = False
     """True if the service was running, but its commits had to wait for a synchronous standby."""
+    seen_by: Witness = Witness.PACEMAKER
+    """The service's check or probe, if that failed while Pacemaker reported the service as started."""
+
+    @property
+    def is_from_client(self) -> bool:
+        return self.seen_by is not Witness.PACEMAKER
 
     @property
     def known_since(self) -> float | None:

@@ -1,6 +1,7 @@
 """Watches the cluster while a change runs, and records where it deviates from the plan's assumptions.
 
-The supervisor only observes. The steps call `check` before they take a node down, and `halting.py` reacts.
+The supervisor only observes. The steps call `check` before they take a node down, and `check_clients` after each
+step. `halting.py` reacts.
 """
 
 from __future__ import annotations
@@ -8,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, Purpose
 from corotui.engine.observe.action_watch import ActionWatch
+from corotui.engine.observe.check_log import with_check_failures
 from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
 from corotui.engine.observe.deviations import (
     Deviation,
@@ -24,7 +26,9 @@ from corotui.engine.observe.deviations import (
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.instance_checks import InstanceChecks, watched_instances
 from corotui.engine.observe.outages import Circumstances, MeasuredOutage, OutageCause, ServiceObserver
-from corotui.engine.observe.waits import Waits, cancel
+from corotui.engine.observe.probe import CLIENT_LIMIT
+from corotui.engine.observe.service_checks import Scene, ServiceWatch
+from corotui.engine.observe.waits import HaltedError, Waits, cancel
 from corotui.engine.observe.witnesses import Witnesses
 from corotui.engine.observe.write_watch import WriteWatch
 from corotui.engine.predict.assumptions import Assumptions
@@ -35,6 +39,7 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
 from corotui.ssh.abandonable import AbandonableShell
 from corotui.ssh.fanout import Shells, StopRequest, attempts, gather_or_raise
+from corotui.stack.pacemaker.status import Pacemaker
 
 CHECK_LIMIT = 120.0
 """How long a step waits for Pacemaker to elect a DC and to probe a restarted node, in seconds."""
@@ -75,8 +80,11 @@ class Supervisor:
     with each other. It stays recorded for the rest of the run.
     """
 
-    def __init__(self, plan: Supervised, shells: Shells, report: EventSink, stop: StopRequest) -> None:
+    def __init__(
+        self, plan: Supervised, shells: Shells, report: EventSink, stop: StopRequest, clients: ServiceWatch
+    ) -> None:
         assumed = plan.assumed
+        self.clients = clients
         self.assumed = assumed
         self._expected_ring = plan.expected_ring
         self._abandonable = {name: AbandonableShell(shell, self._lose_connection) for name, shell in shells.ok.items()}
@@ -109,6 +117,7 @@ class Supervisor:
         self._suspects: set[Deviation] = set()
         self._reported: set[MeasuredOutage] = set()
         self._checked = (-1, 0.0)  # the phase and the end of the last complete check
+        self._clients_phase = -1  # the phase of the last wait for the services' checks
         self._first_trouble: dict[str, float] = {}  # by node, in Unix seconds
         self._alive: set[str] = set()  # the lost nodes that have responded over SSH since
         self._one_query = asyncio.Lock()
@@ -116,7 +125,10 @@ class Supervisor:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
-        """Poll Pacemaker in the background within this context."""
+        """Poll Pacemaker and the services' checks in the background within this context."""
+        await self.begin_client_checks()
+        if not self.clients.is_empty:
+            self._tasks.add(asyncio.create_task(self.clients.follow(self._last_scene, self._query_scene)))
         if self._pacemaker_nodes:
             self._tasks.add(asyncio.create_task(self._poll()))
             self._tasks.add(asyncio.create_task(self.follow_writes()))
@@ -126,11 +138,72 @@ class Supervisor:
             await self._checks.stop()
             await cancel(*self._tasks)
         await self.see_last_writes()
+        await self.see_last_clients()
 
     @property
     def outages(self) -> tuple[MeasuredOutage, ...]:
         """All times in which clients could not use a service, because it was down or its writes hung."""
-        return (*self.downtime.outages, *self.writes.waits)
+        return (*with_check_failures(self.downtime.outages, self.clients.log), *self.writes.waits)
+
+    @property
+    def notable_outages(self) -> tuple[MeasuredOutage, ...]:
+        """The outages without the ended ones that only Pacemaker has reported, which a plan announces."""
+        return tuple(item for item in self.outages if item.until is None or item.writes_hung or item.is_from_client)
+
+    async def begin_client_checks(self) -> None:
+        """Find out which checks and probes pass before the change. Only the first call of a change does anything."""
+        if self.clients.is_empty:
+            return
+        with suppress(HaltedError):  # the steps notice the interruption
+            first = self.clients.begin(self._scene(self.assumed.pacemaker))
+            for sentence in await self.waits.wait(self.clients.awaited, CLIENT_LIMIT, first):
+                self._report(Note(text=sentence, is_warning=True))
+
+    async def check_clients(self) -> bool:
+        """Wait for the services' checks and probes after a step. True unless the cluster is disturbed.
+
+        Raises HaltedError after a second Ctrl+C. The first ends the wait with the present results.
+        """
+        if not self.clients.is_empty and not self.is_disturbed:
+            work = self.clients.confirm(
+                self._query_scene, self.waits, lambda: self._stop.requested or self.is_disturbed
+            )
+            self.record(await self.waits.wait(self.clients.awaited, CLIENT_LIMIT, work, is_patient=True))
+            self._clients_phase = self._phase
+        return not self.is_disturbed
+
+    async def check_step(self) -> bool:
+        """Like `check`, after a step that may have affected the services."""
+        return await self.check_clients() and await self.check()
+
+    async def see_last_clients(self) -> None:
+        """Run the checks unless the last step has waited for them, so that the result has their present state."""
+        is_current = self._clients_phase == self._phase and not self.deviations
+        if self.clients.is_empty or self.waits.abandoned or is_current:
+            return
+        with suppress(HaltedError):
+            await self.waits.wait(self.clients.awaited, CLIENT_LIMIT, self.clients.refresh(self._query_scene))
+
+    async def _query_scene(self) -> Scene:
+        if self._comparable_witnesses():
+            sample = await self._sample()
+        else:  # the change has started Pacemaker, or has restarted it everywhere
+            sample = await self._witnesses.sample([name for name in self._pacemaker_nodes if name not in self.away])
+        if sample is None and self.last is not None and self.last.state.maintenance:
+            sample = self.last  # unmanaged services stay where they are
+        return self._scene(None if sample is None else sample.state)
+
+    def _last_scene(self) -> Scene:
+        return self._scene(None if self.last is None else self.last.state)
+
+    def _scene(self, state: Pacemaker | None) -> Scene:
+        own_names: dict[str, str] = {}
+        for node in state.members if state else ():
+            for name in (self.assumed.own_name(node.name), self._expected_ring.names.get(node.node_id or 0)):
+                if name is not None and name in self.shells.by_node:
+                    own_names.setdefault(node.name, name)
+        runs_pacemaker = any(name not in self.away for name in self._pacemaker_nodes)
+        return Scene(state, self.shells, own_names, runs_pacemaker, self.assumed.pacemaker, bool(self.away))
 
     async def follow_writes(self) -> None:
         """Query the primaries until cancelled."""

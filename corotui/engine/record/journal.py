@@ -28,8 +28,9 @@ IS_PORTABLE: Final = "is_portable"
 JOB: Final = "job"
 """Keys of a stored plan. See the properties of `RunRecord` with the same names."""
 ACCEPTED: Final = "accepted"
+CHECK_LOG: Final = "check_log"
 CHECKED_SERVICES: Final = "checked_services"
-"""The keys that the engine adds: the accepted harms, and the services that have a readiness command."""
+"""The keys that the engine adds: the accepted harms, the results of the checks, and the services with `ready`."""
 
 
 class RunSubject(StrEnum):

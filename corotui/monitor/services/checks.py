@@ -54,7 +54,7 @@ def place_check(ring: Ring, name: str) -> str | ServiceCheckResult | None:
         return None
     assert ring.pacemaker is not None
     containers = ring.pacemaker.container_hosts
-    hosts = [containers.get(host, host) for host in _settled_hosts(service)]
+    hosts = [containers.get(host, host) for host in settled_hosts(service)]
     if not hosts:
         return ServiceCheckResult(name, CheckOutcome.PENDING)
     usable = {view.name for view in ring.nodes if view.reachable}
@@ -71,7 +71,7 @@ def _lists_services(ring: Ring) -> bool:
     return ring.pacemaker.standing is PacemakerStatus.KNOWN
 
 
-def _settled_hosts(service: PacemakerService) -> list[str]:
+def settled_hosts(service: PacemakerService) -> list[str]:
     """Return the nodes that provide a service and on which Pacemaker is not changing it. Other services may change."""
     busy: set[str] = set()
     for resource in service.resources:

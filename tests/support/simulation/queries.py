@@ -23,6 +23,7 @@ from tests.support.stored_data import PLAIN_LAYOUT
 Sections = dict[str, str | tuple[int, str]]
 """The text of each section of a framed script, with the exit code unless that is 0."""
 
+BROKEN_FILE = "/etc/broken"
 _FIXTURES = Path(__file__).parents[2] / "fixtures"
 _FACTS = dict(
     re.findall(r"(?s)MARK begin (\S+)\n(.*?)\nMARK end", (_FIXTURES / "facts/debian12-ring-firewall.txt").read_text())
@@ -88,6 +89,15 @@ class Queries:
 
     def basics(self) -> Sections:
         return {name: text for name, text in self.facts().items() if name in ("who", "version")}
+
+    def service_check(self, service: str, *_: str) -> Reply:
+        """The request passes on a node that provides the service, unless that node has the file BROKEN_FILE."""
+        if BROKEN_FILE in self._node.files:
+            return Reply(b"curl: (22) The requested URL returned error: 500\n", stderr=b"exit 22\n")
+        is_serving = self._node.name in self._cluster.hosts(service) and service not in self._cluster.down_since
+        if not is_serving:
+            return Reply(b"curl: (7) Failed to connect\n", stderr=b"exit 7\n")
+        return Reply(stderr=b"timeout\n" if service in self._cluster.hanging_since else b"exit 0\n")
 
     def replication(self, resource: str) -> Reply:
         role = self._node.roles.get(resource)

@@ -123,7 +123,7 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
         results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
     if not results.failed and not run.journal.step_began(run.run_id, START):
         # This is the last moment at which the nodes can simply be brought back.
-        results = await halt_unless(run.supervisor.check, run.plan.members.leaving_names)
+        results = await halt_unless(run.supervisor.check_step, run.plan.members.leaving_names)
     if run.plan.members.leaving:
         run.report_step(LEAVE, ProgressState.FAILED if results.failed else ProgressState.DONE)
     return results

@@ -57,7 +57,7 @@ async def run_detour(run: RolloutRun, detour: LinkDetour, *, is_rollback: bool =
                 return move.interrupt()
             is_resumed = stage == detour.stage  # a stage is never left half done
             if not is_resumed:
-                (await halt_unless(run.supervisor.check, run.plan.names)).raise_first()
+                (await halt_unless(run.supervisor.check_step, run.plan.names)).raise_first()
             await move.roll_out(stage)
     except HaltedError:
         raise

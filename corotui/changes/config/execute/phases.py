@@ -49,6 +49,11 @@ async def release_corosync(run: RolloutRun, step: str, nodes: Sequence[NodePlan]
     supervisor = run.supervisor
     stopping = [node for node in nodes if node.service_action in STOPS]
     guarded = await _working_members(run, step, [node.name for node in stopping])
+    # The guard comes after this wait, so that its prediction is not old. A rollback may be what a check needs.
+    if step != UNDO and not supervisor.deviations:
+        halted = await halt_unless(supervisor.check_clients, guarded)
+        if halted.failed:
+            return halted
     # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
     with_pacemaker = [node for node in stopping if node.pacemaker and not node.kills_corosync]
     # A node that an interrupted run took down may be back, and run services again.

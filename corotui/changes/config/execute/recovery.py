@@ -248,7 +248,7 @@ async def _resume(recovery: RecoveryPlan, callbacks: Callbacks, change: LockedCh
         plan = replace(plan, proxmox=replace(plan.proxmox, backups=recovery.backups))
     if recovery.impact.quorum.is_lost:
         plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
-    supervisor = Supervisor(supervised_parts(plan), site.shells, site.report, site.stop)
+    supervisor = Supervisor(supervised_parts(plan), site.shells, site.report, site.stop, change.clients)
     run = RolloutRun(
         shells=supervisor.shells,
         supervisor=supervisor,

@@ -52,10 +52,21 @@ async def run_supervised(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]
         hold = await end_maintenance(run)
         if hold is None and outcome.status is RolloutStatus.DONE and not supervisor.is_disturbed:
             outcome = await _verified(run, outcome, history)
+            await _wait_for_clients(run)
             problems = problems or await _react(run, outcome)
+        elif hold is None and outcome.status is RolloutStatus.UNDONE:
+            await _wait_for_clients(run)
         await _observe_result(run)
         await _record_fencings(run, history)
-    return _reported(run, replace(outcome, problems={**outcome.problems, **problems}), hold)
+    outcome = _reported(run, replace(outcome, problems={**outcome.problems, **problems}), hold)
+    return supervisor.clients.with_way_back(outcome)
+
+
+async def _wait_for_clients(run: RolloutRun) -> None:
+    """Let a failing check of a service make the change fail, although its last step has run."""
+    if not run.supervisor.waits.abandoned:
+        with suppress(HaltedError):
+            await run.supervisor.check_clients()
 
 
 async def _until_halted(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]) -> Outcome:
@@ -124,6 +135,7 @@ async def _finish_after_error(run: RolloutRun, failure: CorotuiError | Exception
     if hold := await end_maintenance(run):
         run.note(f"{hold.sentence} {hold.next_step}")
     await _observe_result(run)
+    await run.supervisor.see_last_clients()
     failed = [error.node for error in known_errors(failure) if error.node]
     for error in known_errors(failure)[-1:]:
         error.changed = " ".join(filter(None, (*_findings(run, failed), error.changed)))
@@ -175,9 +187,9 @@ async def _record_late_shutdowns(run: RolloutRun) -> None:
 def _findings(run: RolloutRun, failed: Collection[str]) -> list[str]:
     """Return the sentences with which the last message begins: the services that are down, then the deviations."""
     supervisor = run.supervisor
-    outages = supervisor.downtime.outages if supervisor.deviations else supervisor.downtime.ongoing
+    outages = supervisor.outages if supervisor.deviations else supervisor.notable_outages
     state = supervisor.last.state if supervisor.last else None
-    sentences = describe_downtime((*outages, *supervisor.writes.waits), state)
+    sentences = describe_downtime(outages, state)
     expects_takeover = supervisor.assumed.interrupted and supervisor.assumed.pacemaker_names.keys() - supervisor.away
     has_stopped_early = run.ends_as not in (RunState.DONE, RunState.UNDONE) and supervisor.assumed.pacemaker_names
     is_in_doubt = supervisor.deviations or supervisor.downtime.unplanned or expects_takeover or has_stopped_early

@@ -441,7 +441,7 @@ async def apply(
                 number, is_new = generations.add(part.conf, note)
             # Ignore stop requests until the removed links or nodes have been added again.
             part_stop = StopRequest() if plan.link_move and not part.link_move else stop
-            supervisor = Supervisor(supervised_parts(part), shells, report, part_stop)
+            supervisor = Supervisor(supervised_parts(part), shells, report, part_stop, change.clients)
             run = RolloutRun(
                 shells=supervisor.shells,
                 supervisor=supervisor,
