@@ -12,7 +12,7 @@ from corotui.cluster.gaps import QueryGap
 from corotui.diagnosis.incidents.json_form import schema_definitions
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.observe.hanging_writes import BlindPeriod
-from corotui.engine.observe.outages import MeasuredOutage
+from corotui.engine.observe.outages import MeasuredOutage, UnobservedPeriod
 from corotui.monitor.health import HealthProblem, HealthState
 from corotui.monitor.json_form import json_schema
 from corotui.monitor.model import DeviceView, NodeView, event_schema
@@ -37,6 +37,7 @@ _DERIVED = (
     NodeBoots,
     LoggedEvidence,
     MeasuredOutage,
+    UnobservedPeriod,
     BlindPeriod,
     Stability,
     Disturbance,

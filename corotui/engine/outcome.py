@@ -10,7 +10,7 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.engine.nodes.new_nodes import ManualStep
 from corotui.engine.observe.deviations import Deviation
-from corotui.engine.observe.outages import MeasuredOutage
+from corotui.engine.observe.outages import MeasuredOutage, UnobservedPeriod
 from corotui.engine.predict.expectation import Difference
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.health import ring_document
@@ -52,6 +52,7 @@ class Outcome:
     deviations: tuple[Deviation, ...] = ()
     """What happened in the cluster during the change, although the plan did not announce it."""
     outages: tuple[MeasuredOutage, ...] = ()
+    unobserved: tuple[UnobservedPeriod, ...] = ()
     ran_all_steps: bool = False
     """True if the change itself is complete, although it has failed because of `differences` or `deviations`."""
     client_outage: float | None = None
@@ -91,5 +92,6 @@ class Outcome:
             "deviations": encode(self.deviations),
             "down_services": [{"name": outage.service, "since": outage.known_since} for outage in down],
             "outages": encode(self.outages),
+            "not_observed": encode(self.unobserved),
             "ring": ring_document(self.ring) if self.ring else None,
         }

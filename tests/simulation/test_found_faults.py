@@ -86,3 +86,48 @@ def test_result_is_true_about_an_outage_that_it_could_not_observe(scenario: str)
 def test_rollback_halts_before_a_service_returns_to_a_node_that_is_not_ready() -> None:
     run = run_safely("preferred/member-remove/killed@41,becomes-unready:node1@between/undo+30/colleague")
     assert any("readiness command" in invocation.last_message for invocation in run.workstation.invocations)
+
+
+@pytest.mark.parametrize(
+    ("scenario", "services"),
+    [
+        ("maintenance/start-all/request-fails@31,node-dies:node1@51/recover+30/first", [""]),
+        (
+            "maintenance/restart-together/colleague-stops:node1@84,colleague-ends-maintenance@103/recover+30/first",
+            ["db"],
+        ),
+        ("group/patch-node2/killed@33,node-crashes:node3@between,colleague-stops:node1@between/recover+30", ["shared"]),
+        ("maintenance/stop/killed@34,colleague-ends-maintenance@between/recover+30/colleague/first", ["db"]),
+    ],
+    ids=["201559", "201876", "202340", "203964"],
+)
+def test_result_lists_the_time_that_was_not_observed(scenario: str, services: list[str]) -> None:
+    last = run_safely(scenario).workstation.invocations[-1]
+    assert [period["service"] for period in last.outcome["not_observed"]] == services
+    assert "not observed from" in last.last_message
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "unfenced/link/node-crashes:node3@22,killed@38/recover+2/first",
+        "group/test-kill-corosync/false-fencing@116,queries-fail@135/undo+2",
+        "preferred/test-link/killed@73,colleague-stops:node1@86/recover+2/first",
+    ],
+    ids=["100507", "203126", "203441"],
+)
+def test_output_omits_no_staged_file_second_copy_or_outage(scenario: str) -> None:
+    run_safely(scenario)
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "unfenced/member-remove/node-crashes:node2@41,colleague-moves:node2@54/recover+2/colleague/first",
+        "unfenced/standby/killed@21,node-dies:node2@between,colleague-stops:node3@between/undo+30",
+        "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
+    ],
+    ids=["200817", "202981", "203589"],
+)
+def test_recovery_does_no_harm_that_its_plan_has_not_announced(scenario: str) -> None:
+    run_safely(scenario)

@@ -64,14 +64,14 @@ def test_reboot_halts_before_it_stops_the_node_that_the_service_has_left(single:
     outcome = single.accept(f"reboot -o {report}", code=1)
     assert (single.boots, single.standbys, single.is_interrupted) == ([0, 1, 1], [], True)
     assert (outcome["result"], kinds(outcome)) == ("failed", [("check-failed", "db")])
-    assert "error: 500" in outcome["deviations"][0]["detail"]
+    assert "alice@example.org" in outcome["deviations"][0]["detail"]
     assert "up again" not in outcome["what"]
     assert "`corotui move db node1`" in outcome["next"]
     written = json.loads(report.read_text())
     assert [(item["until"], item["seen_by"], item["cause"]) for item in written["outages"]] == [
         (None, "check", "change")
     ]
-    assert "500" not in written["what"] + written["stops"][0]
+    assert "alice" not in report.read_text()
     assert "The check of db failed on" in written["what"]
 
 
@@ -139,9 +139,9 @@ def test_rollout_changes_no_further_node_and_ends_its_maintenance_mode(start: St
 
 def test_reboot_halts_if_a_clone_fails_its_check_on_the_returned_node(start: Start) -> None:
     driver = with_check(start("group"), "shared")
-    driver.at(lambda: break_nodes(driver, "node3"), step="reboot", node="node3", state="done")
+    driver.at(lambda: break_nodes(driver, "node2"), step="reboot", node="node2", state="done")
     outcome = driver.accept("reboot", code=1)
-    assert (outcome["deviations"][0]["nodes"], outcome["down_services"]) == (["node3"], [])
+    assert (outcome["deviations"][0]["nodes"], outcome["down_services"]) == (["node2"], [])
     assert sum(driver.boots) < 3
 
 

@@ -126,7 +126,7 @@ class ActionRun:
             timed_out=supervisor.waits.timed_out,
             abandoned=supervisor.waits.abandoned,
         )
-        return supervisor.clients.with_way_back(describe_result(self._plan, result))
+        return supervisor.complete(describe_result(self._plan, result))
 
     @property
     def _has_given_up(self) -> bool:

@@ -89,7 +89,7 @@ async def resume_test(
     assert record is not None
     test = FailoverRun(record, CycleContext.of(change, await change.resume(), access), on_record)
     test.update(stop="", recovered_by=change.operator)
-    ending = await _run(test, restore_nodes(test, recovery.impact))
+    ending = await _run(test, restore_nodes(test, recovery))
     outcome = ending.result
     if test.record.stop or not isinstance(outcome, Outcome):
         return ending

@@ -19,10 +19,12 @@ from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.kind import CheckedRecord, Interrupted
 from corotui.engine.observe.check_log import with_check_failures
+from corotui.engine.observe.deviation_text import describe_downtime, describe_unobserved
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import Availability, ServiceObserver
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
+from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
 from corotui.engine.record.takeover import report_after_takeover
 from corotui.ssh.fanout import Shells
@@ -51,8 +53,16 @@ async def plan_test_recovery(
     interrupted -= {move.service for move in case.moves}
     # A node that is rebooting can join while the recovery is approved. `verify` still reports any new refusal.
     observed = {"the impact": (impact.resets, interrupted)}
+    status = None if situation is None else stack_of(situation.inputs.snapshots).status
     return RecoveryPlan(
-        RecoveryAction.ROLL_BACK, test.run_id, test.title, undo, impact, observed=observed, sentences=tuple(sentences)
+        RecoveryAction.ROLL_BACK,
+        test.run_id,
+        test.title,
+        undo,
+        impact,
+        observed=observed,
+        sentences=tuple(sentences),
+        assumed=Assumptions(pacemaker=status),
     )
 
 
@@ -68,15 +78,15 @@ async def _predict(record: FailoverRecord, situation: Situation | None, shells: 
     return replace(impact, started=tuple(node for node in nodes if node not in situation.current.members))
 
 
-async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
+async def restore_nodes(test: FailoverRun, recovery: RecoveryPlan) -> None:
     """Remove the fault of the interrupted case, and bring the nodes back with the approved impact."""
     current = test.record.current
     if current is None:
         await add_log_evidence(test)
         return
-    assumed = Assumptions(resets=frozenset(current.plan.nodes if current.plan.fencing else ()))
+    assumed = replace(recovery.assumed, resets=frozenset(current.plan.nodes if current.plan.fencing else ()))
     observer = ServiceObserver(assumed, (), time.time(), Availability.of(current.outages))
-    resets = [reset.node for reset in impact.resets]
+    resets = [reset.node for reset in recovery.impact.resets]
     writes = WriteObserver(current.began, current.writes)
     restoration = Restoration(test.record, current.plan, test.context, resets=resets, observer=observer, writes=writes)
     try:
@@ -87,6 +97,9 @@ async def restore_nodes(test: FailoverRun, impact: Impact) -> None:
         outages = with_check_failures(observer.availability.outages, test.context.clients.log.since(current.began))
         result = replace(current, outages=outages, writes=writes.log)
         test.update(results=(*test.record.results[:-1], result))
+        new = [outage for outage in outages if outage not in current.outages]
+        for sentence in (*describe_downtime(new), *describe_unobserved(observer.unobserved(time.time()))):
+            test.note(sentence, is_warning=True)
     await add_log_evidence(test)
 
 

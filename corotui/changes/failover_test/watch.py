@@ -16,12 +16,12 @@ from corotui.changes.failover_test.model import (
     FailoverCase,
     NodeBoots,
 )
-from corotui.cluster.phrasing import FEW_NAMES, MAX_NAMES, format_list
+from corotui.cluster.phrasing import FEW_NAMES, MAX_NAMES, format_clock, format_list
 from corotui.engine.cycle.model import ServiceMove
 from corotui.engine.cycle.system import BootState
 from corotui.engine.observe.deviation_text import describe_deviations
 from corotui.engine.observe.deviations import Deviation, DeviationKind
-from corotui.engine.observe.outages import MeasuredOutage, OutageCause, ServiceObserver
+from corotui.engine.observe.outages import UNOBSERVED_AFTER, MeasuredOutage, OutageCause, ServiceObserver
 from corotui.monitor.health import BUSY, UNKNOWN_STATE
 from corotui.monitor.model import Ring
 from corotui.stack.pacemaker.cib_history import RecordedOperation
@@ -243,9 +243,21 @@ class CaseWatch:
             what = f"The fencing of {target} failed: {self._fencing_error.rstrip('.')}."
             return CaseProblem(CaseProblemKind.FENCING_FAILED, what, target)
         if now >= self._deadline and not self._boots[target].has_rebooted:
-            what = f"{target} was not fenced within {now - self.began:.0f} s."
-            return CaseProblem(CaseProblemKind.NOT_FENCED, what, target)
+            return CaseProblem(CaseProblemKind.NOT_FENCED, self._describe_missing_fencing(now), target)
         return None
+
+    def _describe_missing_fencing(self, now: float) -> str:
+        """Without Pacemaker's state, a device may have claimed a success, after which the other nodes take over."""
+        target = self.plan.target
+        seen_at = self.began if self._state is None else max(self.began, self._state.taken_at)
+        if now - seen_at <= UNOBSERVED_AFTER:
+            return f"{target} was not fenced within {now - self.began:.0f} s."
+        services = format_list(sorted(self._leaving), most=MAX_NAMES) or "its resources"
+        return (
+            f"{target} was not reset within {now - self.began:.0f} s. Pacemaker was not observed from "
+            f"{format_clock(seen_at)} until {format_clock(now)}. If it counted {target} as fenced in that time, "
+            f"{services} ran on two nodes, so check the data."
+        )
 
     def _is_out_of_sight(self, outage: MeasuredOutage) -> bool:
         """A remote node keeps its services while its connection moves, but Pacemaker sees them only afterwards."""

@@ -100,7 +100,7 @@ class FencingRun:
             self.ends_as = RunState.FAILED
         deviations = tuple(supervisor.deviations)
         outcome = replace(outcome, what=" ".join(sentences), deviations=deviations, outages=supervisor.outages)
-        return supervisor.clients.with_way_back(outcome)
+        return supervisor.complete(outcome)
 
     @property
     def _nodes(self) -> list[str]:

@@ -117,7 +117,7 @@ async def _run(run: RebootRun, *, is_undo: bool = False) -> Ending:
         stop = f"{format_datetime(time.time())}: {' '.join(describe_causes(plain))}"
         run.record = replace(run.record, stops=(*run.record.stops, stop))
     run.save()
-    outcome = run.supervisor.clients.with_way_back(describe_end(replace(end, record=run.record)))
+    outcome = run.supervisor.complete(describe_end(replace(end, record=run.record)))
     if end.errors and not run.record.has_begun:
         state = RunState.UNDONE
         if outcome.status is RolloutStatus.FAILED and not is_undo:

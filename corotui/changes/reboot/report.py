@@ -65,6 +65,7 @@ def _recoveries(record: RebootRecord) -> Iterator[RecoveryTime]:
     if record.availability.services or probed is not None or not record.cycles:
         yield RecoveryTime(0.0, 0.0)  # without an outage, the target is met
     yield from recovery_times(record.outages, record.writes)
+    yield from (RecoveryTime(0.0, gap.until - gap.since) for gap in record.availability.unobserved)
     if record.remaining:
         yield RecoveryTime()
     if probed is None:
@@ -113,6 +114,7 @@ def _details(record: RebootRecord) -> dict[str, object]:
         "nodes": nodes,
         "outages": encode((*record.outages, *record.writes.waits)),
         "writes_not_verified": encode(record.writes.blind),
+        "not_observed": encode(record.availability.unobserved),
         "probed": encode(record.probed),
         "recovered_by": record.recovered_by or None,
         "stops": list(record.stops),
@@ -125,7 +127,7 @@ def _sections(record: RebootRecord) -> Iterator[ReportBlock]:
     availability = record.availability
     if availability.services or record.outages:
         yield ReportHeading("Outages")
-        yield outage_table(record.outages, record.writes, availability.services)
+        yield outage_table(record.outages, record.writes, availability.services, availability.unobserved)
     if record.probed is not None:
         yield from _probe_blocks(record.probed, is_complete=not record.recovered_by)
     if record.stops:

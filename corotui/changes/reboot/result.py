@@ -112,7 +112,7 @@ def _describe_cluster(end: RebootEnd) -> Iterator[str]:
     else:
         yield f"The cluster now has quorum with {format_list(ring.members, most=MAX_NAMES)}."
     if end.state is not None:
-        yield from _describe_places(end.state)
+        yield from _describe_places(end.state, [item.service for item in end.record.outages if item.until is None])
     elif end.record.availability.services:
         yield "The state of the services is unknown."
 
@@ -162,8 +162,8 @@ def describe_leftovers(record: RebootRecord) -> tuple[tuple[str, str], ...]:
     return tuple(left)
 
 
-def _describe_places(state: Pacemaker) -> Iterator[str]:
-    services = [service for service in state.services if service.is_working]
+def _describe_places(state: Pacemaker, down: Sequence[str]) -> Iterator[str]:
+    services = [service for service in state.services if service.is_working and service.name not in down]
     if len(services) > _MAX_SENTENCES:
         yield f"{len(services)} services are running."
         return

@@ -15,6 +15,8 @@ from corotui.cluster.phrasing import format_span
 from corotui.engine.change import LockedChange
 from corotui.engine.guard import Guard
 from corotui.engine.observe.deadline import ProgressDeadline
+from corotui.engine.observe.deviation_text import describe_deviation
+from corotui.engine.observe.deviations import is_about_clients
 from corotui.engine.observe.service_checks import ServiceWatch
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError, Waits
@@ -212,6 +214,9 @@ class CycleRun:
     async def require_clients(self) -> None:
         """Wait for the services' checks and probes. Raises SurpriseError if one fails, or after another deviation."""
         await self.supervisor.check_clients()
+        for failure in filter(is_about_clients, self.supervisor.deviations):
+            # The step's journal entry goes to the nodes, so it has no output of the check.
+            raise DeviatedError(describe_deviation(replace(failure, detail="")).rstrip("."))
         self.raise_if_disturbed()
 
     def raise_if_stopped(self) -> None:

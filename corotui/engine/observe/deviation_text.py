@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.engine.observe.deviations import Deviation, DeviationKind
-from corotui.engine.observe.outages import MeasuredOutage, OutageCause, Witness
+from corotui.engine.observe.outages import MeasuredOutage, OutageCause, UnobservedPeriod, Witness
 from corotui.stack.pacemaker.status import Pacemaker
 
 _MAX_SENTENCES = 6
@@ -67,6 +67,23 @@ def describe_downtime(outages: Collection[MeasuredOutage], state: Pacemaker | No
 def describe_unverified(nodes: Sequence[str]) -> list[str]:
     """Return the sentence about the services of nodes that have failed during a change, if there are such nodes."""
     return [f"The state of the services is unknown on {format_list(nodes, most=_MAX_SENTENCES)}."] if nodes else []
+
+
+def describe_unobserved(periods: Sequence[UnobservedPeriod]) -> list[str]:
+    """Return a sentence for each time in which corotui could not tell whether a service was down."""
+    sentences = []
+    for period in periods[:_MAX_SENTENCES]:
+        times = f"from {format_clock(period.since)} until {format_clock(period.until)}"
+        if period.service:
+            sentences.append(f"{period.service} was not observed {times}, so it may have been down.")
+        else:
+            sentences.append(f"The services were not observed {times}, so they may have been down.")
+        if period.unfenced:
+            nodes = format_list(period.unfenced, most=MAX_NAMES)
+            sentences.append(f"It has started elsewhere, and may also still run on {nodes}, which was not fenced.")
+    if len(periods) > _MAX_SENTENCES:
+        sentences.append(f"`--json` lists all {len(periods)} times that were not observed.")
+    return sentences
 
 
 def describe_waits(waits: Sequence[MeasuredOutage]) -> list[str]:

@@ -30,6 +30,8 @@ _ROUNDING = 0.5
 """Pacemaker rounds the start of an operation down to a whole second."""
 _LATENCY = 2.0
 """Seconds that a record may need from its node to the result of a query."""
+UNOBSERVED_AFTER = 10.0
+"""The seconds between two samples above which the time between them counts as not observed."""
 _INTERVENTIONS = (DeviationKind.NODE_WITHDRAWN, DeviationKind.PACEMAKER_STOPPED, DeviationKind.MAINTENANCE_ENDED)
 _FAILURES = (DeviationKind.RESOURCE_FAILED, DeviationKind.NODE_LOST, DeviationKind.FENCING, DeviationKind.QUORUM_LOST)
 
@@ -84,6 +86,18 @@ class MeasuredOutage:
 
 
 @dataclass(frozen=True, slots=True)
+class UnobservedPeriod:
+    """A time for which nothing shows whether a service was down, in Unix seconds by this machine's clock."""
+
+    service: str
+    """Empty for all services."""
+    since: float
+    until: float
+    unfenced: tuple[str, ...] = ()
+    """The nodes on which it may have kept running when it started elsewhere."""
+
+
+@dataclass(frozen=True, slots=True)
 class LastWorking:
     """When and where a service last worked."""
 
@@ -109,6 +123,7 @@ class Availability:
 
     services: Mapping[str, LastWorking] = field(default_factory=dict)
     ended: tuple[MeasuredOutage, ...] = ()
+    unobserved: tuple[UnobservedPeriod, ...] = ()
 
     @classmethod
     def of(cls, outages: Collection[MeasuredOutage]) -> Availability:
@@ -199,18 +214,28 @@ class ServiceObserver:
         self._began = began
         self._last: dict[str, LastWorking] = {}
         self._ended: list[MeasuredOutage] = []
+        self._unobserved: list[UnobservedPeriod] = []
+        self._unknown: set[str] = set()  # the services whose state has been unknown since the change began
+        self._unmanaged: set[str] = set()  # the services that were unmanaged when they last worked
         before = assumed.pacemaker
         for service in before.services if before else ():
+            if service.state is ServiceState.UNKNOWN:
+                self._unknown.add(service.name)
+            if not service.main.managed:
+                self._unmanaged.add(service.name)
             if before and service.is_working:
                 nodes = {resource.name: resource.serving for resource in service.resources}
                 self._last[service.name] = LastWorking(before.taken_at, _hosts(service, nodes, before), nodes=nodes)
         if saved is not None:
             self._last |= saved.services
             self._ended += saved.ended
+            self._unobserved += saved.unobserved
+            self._unknown -= saved.services.keys()
         self._sampled_at = min((last.at for last in self._last.values()), default=began)
         self._records: dict[Instance, dict[str, _Record]] = {}
         self._locations: Collection[Location] | None = None  # the constraints of the first sample
         self._seen_down: set[str] = set()
+        self._unclean: set[str] = set()  # the nodes that any sample has shown as failed
         # By service, since it last worked:
         self._losses: dict[str, dict[Instance, _Record]] = {}
         self._causes: dict[str, OutageCause] = {}
@@ -229,7 +254,12 @@ class ServiceObserver:
     def availability(self) -> Availability:
         """The services that have worked during the change, and their outages since."""
         services = {name: last for name, last in self._last.items() if last.cause is not OutageCause.EARLIER}
-        return Availability(services, tuple(item for item in self._ended if item.cause is not OutageCause.EARLIER))
+        ended = tuple(item for item in self._ended if item.cause is not OutageCause.EARLIER)
+        return Availability(services, ended, tuple(self._unobserved))
+
+    def unobserved(self, now: float) -> tuple[UnobservedPeriod, ...]:
+        """Return the times for which an outage can be neither shown nor ruled out."""
+        return (*self._unobserved, *(UnobservedPeriod(name, self._began, now) for name in sorted(self._unknown)))
 
     @property
     def unplanned(self) -> list[str]:
@@ -257,9 +287,15 @@ class ServiceObserver:
         """Evaluate the next sample."""
         self._read_records(sample)
         down = set(down_services(self._assumed, sample, known.lost, known.away))
+        self._unclean.update(node.name for node in sample.state.nodes if node.unclean and not sample.state.maintenance)
+        self._unknown &= {service.name for service in sample.state.services}
         wanted = set()
         for service in sample.state.services:
             name = service.name
+            if name in self._unknown and service.state is not ServiceState.UNKNOWN:
+                self._unknown.remove(name)
+                if self._locations is not None:  # otherwise the first sample knows it
+                    self._unobserved.append(UnobservedPeriod(name, self._began, sample.state.taken_at))
             last = self._last.get(name)
             if last and not last.is_down and not self._own_names(last).isdisjoint(known.detached):
                 down.discard(name)
@@ -303,6 +339,7 @@ class ServiceObserver:
         loss = self._find_loss(service, last)
         if name not in self._causes and (is_down or loss or restart):
             self._causes[name] = self._find_cause(service, last, sample, known)
+        doubt = None if now is None else self._find_doubt(service, last, loss, sample, known)
         if not last.is_down and (is_confirmed or restart):
             last = self._as_down(service, last, known)
         self._last[name] = now or last
@@ -310,9 +347,36 @@ class ServiceObserver:
             return
         is_recorded = restart or loss or now.hosts != last.hosts
         if last.is_down and is_recorded and len(self._ended) < _MAX_OUTAGES:
-            self._ended.append(_ended(last.outage(name), now, restart))
+            outage = _ended(last.outage(name), now, restart)
+            if doubt is None:
+                self._ended.append(outage)
+            elif len(self._unobserved) < _MAX_OUTAGES:
+                self._unobserved.append(UnobservedPeriod(name, outage.since, outage.until or now.at, doubt))
+        self._unmanaged.discard(name)
+        if not service.main.managed:
+            self._unmanaged.add(name)
         self._losses.pop(name, None)
         self._causes.pop(name, None)
+
+    def _find_doubt(
+        self, service: PacemakerService, last: LastWorking, loss: _Record | None, sample: Sample, known: Circumstances
+    ) -> tuple[str, ...] | None:
+        """Return None if a new start shows an outage. Otherwise return the nodes that may still run the service."""
+        hosts = self._own_names(last)
+        has_left = bool(last.hosts) and sample.state.online_names.isdisjoint(last.hosts)
+        has_failed = not hosts.isdisjoint({*known.lost, *self._assumed.resets}) or self._unclean.intersection(
+            last.hosts
+        )
+        # A node that leaves cleanly in maintenance mode stops nothing, and is not fenced.
+        if service.name in self._unmanaged and has_left and loss is None and not has_failed:
+            return last.hosts
+        # The new instances of a clone may have started before the old ones ended.
+        resource = leading_resource(service)
+        is_timed = loss is not None and loss.is_timed
+        has_gap = sample.state.taken_at - self._sampled_at > UNOBSERVED_AFTER
+        if resource.is_clone and not resource.needs_promotion and has_gap and not last.is_down and not is_timed:
+            return ()
+        return None
 
     def _find_working(self, service: PacemakerService, sample: Sample) -> LastWorking | None:
         """Return where a service works, or None unless the state and the records agree that it does."""

@@ -10,12 +10,13 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, Purpose
 from corotui.engine.observe.action_watch import ActionWatch
 from corotui.engine.observe.check_log import with_check_failures
-from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
+from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime, describe_unobserved
 from corotui.engine.observe.deviations import (
     Deviation,
     DeviationKind,
@@ -25,14 +26,23 @@ from corotui.engine.observe.deviations import (
 )
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.instance_checks import InstanceChecks, watched_instances
-from corotui.engine.observe.outages import Circumstances, MeasuredOutage, OutageCause, ServiceObserver
+from corotui.engine.observe.outages import (
+    UNOBSERVED_AFTER,
+    Circumstances,
+    MeasuredOutage,
+    OutageCause,
+    ServiceObserver,
+    UnobservedPeriod,
+)
 from corotui.engine.observe.probe import CLIENT_LIMIT
 from corotui.engine.observe.service_checks import Scene, ServiceWatch
 from corotui.engine.observe.waits import HaltedError, Waits, cancel
 from corotui.engine.observe.witnesses import Witnesses
 from corotui.engine.observe.write_watch import WriteWatch
+from corotui.engine.outcome import Outcome
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.sample import Sample
+from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
 from corotui.monitor import query as ring_query
 from corotui.monitor.expected import ExpectedRing
@@ -71,6 +81,8 @@ class Supervised:
     """Continues the observation of an earlier part of the change."""
     writes: WriteObserver | None = None
     """The same for hanging writes."""
+    has_services: bool = False
+    """True if the cluster has services, even if Pacemaker was stopped when the plan was made."""
 
 
 class Supervisor:
@@ -111,6 +123,8 @@ class Supervisor:
         self._checks = InstanceChecks(self.shells, assumed, lambda name: name not in self.away)
         self._maintenance = None if assumed.pacemaker is None else assumed.pacemaker.maintenance
         self._actions = ActionWatch(assumed, self.shells, report, self.waits)
+        self._began = time.time()
+        self._has_services = plan.has_services or bool(assumed.pacemaker and assumed.pacemaker.services)
         self._taken_down_at = time.time()
         self._phase = 0  # counts the changes of what is expected; a query that overlaps one is discarded
         self._ring_suspects: set[Deviation] = set()
@@ -149,6 +163,21 @@ class Supervisor:
     def notable_outages(self) -> tuple[MeasuredOutage, ...]:
         """The outages without the ended ones that only Pacemaker has reported, which a plan announces."""
         return tuple(item for item in self.outages if item.until is None or item.writes_hung or item.is_from_client)
+
+    def unobserved(self, *, is_verified: bool) -> tuple[UnobservedPeriod, ...]:
+        """Return the times that were not observed. Without `is_verified`, that includes any since the last sample."""
+        now = time.time()
+        periods = self.downtime.unobserved(now)
+        seen_at = self._began if self.last is None else self.last.state.taken_at
+        if self._has_services and not is_verified and now - seen_at > UNOBSERVED_AFTER:
+            periods += (UnobservedPeriod("", seen_at, now),)
+        return periods
+
+    def complete(self, outcome: Outcome) -> Outcome:
+        """Return the outcome with the times that were not observed, and the way back from a failing check."""
+        periods = self.unobserved(is_verified=outcome.status is RolloutStatus.DONE)
+        what = " ".join((outcome.what, *describe_unobserved(periods)))
+        return self.clients.with_way_back(replace(outcome, what=what, unobserved=periods))
 
     async def begin_client_checks(self) -> None:
         """Find out which checks and probes pass before the change. Only the first call of a change does anything."""

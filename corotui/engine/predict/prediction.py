@@ -44,6 +44,7 @@ from corotui.engine.predict.takeovers import (
     late_block_risk,
     takeover_risks,
 )
+from corotui.engine.predict.unknowns import unblocked_shutdowns
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
@@ -328,6 +329,7 @@ class Predictor:
             is_simulated=prediction.expectation is not None,
             has_exact_nodes=prediction.expectation is None or prediction.expectation.is_exact,
         )
+        impact = replace(impact, risks=(*impact.risks, *unblocked_shutdowns(status, self.context.ring, impact)))
         impact = replace(impact, services=self._services(impact, prediction.services))
         return replace(impact, down_services=tuple(outage.service for outage in impact.lasting_outages))
 

@@ -10,9 +10,12 @@ from corotui.diagnosis.resets.model import Stack
 from corotui.diagnosis.resets.transition import Transition
 from corotui.diagnosis.resets.unknowns import stack_unknowns, unknown_impact
 from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.engine.predict.impact import Impact
 from corotui.monitor import tools
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.node_report import NO_PROVIDER
+from corotui.monitor.quorum import forecast_stop
+from corotui.stack.pacemaker.status import Pacemaker
 
 
 def find_unknowns(
@@ -91,3 +94,37 @@ def is_unread(view: NodeView) -> bool:
         return True
     # A corosync-quorumtool that is missing, or that fails without a message, leaves no error in the view.
     return not (view.ring_id or view.quorate or NO_PROVIDER in view.flags)
+
+
+def unblocked_shutdowns(status: Pacemaker | None, ring: Ring | None, impact: Impact) -> Iterator[StackRisk]:
+    """Yield a risk if the change can let someone else's shutdown finish, and the cluster needs that node's vote.
+
+    The simulation does not show that, because the shutdown may wait for a promotion that follows only later.
+    """
+    if status is None or ring is None or not ring.quorate or not impact.actions or impact.quorum.is_lost:
+        return
+    stopping = {node.node_id for node in status.members if node.shutting_down and node.online}
+    planned = (*impact.stopped, *impact.restarted, *impact.removed)
+    leaving = [view.name for view in ring.nodes if view.node_id in stopping and view.name not in planned]
+    if leaving and not forecast_stop(ring, leaving).keeps_quorum:
+        names = format_list(leaving, most=MAX_NAMES)
+        reason = f"the change can let Pacemaker finish its shutdown on {names}, whose vote the cluster needs"
+        yield unknown_impact(reason, "Start another node first, so that the cluster keeps quorum.")
+
+
+def rejoining_unknowns(stack: Stack, ring: Ring) -> Iterator[StackRisk]:
+    """Yield a risk for each cut-off Pacemaker whose return can move services. No simulation covers such a merge."""
+    if stack.cib is None or not ring.quorate:
+        return
+    copies = [node.cib for name, node in stack.nodes.items() if name in ring.members and node.cib is not None]
+    epochs = max((cib.version[:2] for cib in copies), default=None)
+    for view in ring.nodes:
+        node = stack.of(view.name)
+        if not node.runs_pacemaker or not view.is_responding or ring.may_be_member(view.name):
+            continue
+        is_newer = node.cib is not None and epochs is not None and node.cib.version[:2] > epochs
+        is_preferred = any(item.node == node.pacemaker_name and item.score > 0 for item in stack.cib.locations)
+        if is_newer or is_preferred:
+            cause = "has a newer CIB" if is_newer else "is preferred by a location constraint"
+            advice = f"Services may move when {view.name} rejoins. Check its constraints with `cibadmin --query`."
+            yield unknown_impact(f"{view.name} is cut off from the other nodes, and {cause}", advice)

@@ -14,7 +14,7 @@ from corotui.cluster.dataclass_json import encode
 from corotui.cluster.phrasing import format_clock, format_datetime, format_list
 from corotui.cluster.redaction import redact, without_login
 from corotui.engine.observe.hanging_writes import WriteLog
-from corotui.engine.observe.outages import MeasuredOutage, OutageCause
+from corotui.engine.observe.outages import MeasuredOutage, OutageCause, UnobservedPeriod
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.stack.pacemaker.cib_xml import CibCopy
@@ -204,12 +204,20 @@ def reported_devices(cib: CibCopy) -> tuple[ReportedDevice, ...]:
     return tuple(dict.fromkeys(devices))
 
 
-def outage_table(outages: Sequence[MeasuredOutage], writes: WriteLog, services: Iterable[str] = ()) -> ReportTable:
+def outage_table(
+    outages: Sequence[MeasuredOutage],
+    writes: WriteLog,
+    services: Iterable[str] = (),
+    unobserved: Iterable[UnobservedPeriod] = (),
+) -> ReportTable:
     """Return a row for each outage and each time without an observation, and for each of `services` that had none."""
     timed = [(outage.since, _outage_row(outage)) for outage in (*outages, *writes.waits)]
     for period in writes.blind:
         times = (format_clock(period.since), format_clock(period.until))
         timed.append((period.since, (period.service, *times, "writes not verified", "", "", "")))
+    for gap in unobserved:
+        times = (format_clock(gap.since), format_clock(gap.until))
+        timed.append((gap.since, (gap.service, *times, "not observed", "", "", "")))
     rows = [row for _, row in sorted(timed)]
     listed = {row[0] for row in rows}
     rows += [(name, "", "", "no outage", "", "", "") for name in services if name not in listed]

@@ -8,6 +8,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_history import NodeAttribute
+from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import PacemakerService
 from corotui.stack.pacemaker.status import Pacemaker
@@ -75,6 +76,9 @@ def may_lose_synchronous_standby(resource: Resource, gone: Collection[str]) -> b
         if node in gone and replica.commits_wait is not False:
             is_needed = True
         if replica.is_unanswered and (node not in gone or replica.commits_wait is None):
+            is_unknown = True
+        # The instance on a node whose Pacemaker is stopped is not queried, but may be the only one that replicates.
+        if node in gone and replica.state is ReplicaState.UNKNOWN and not resource.is_probed:
             is_unknown = True
     return is_needed and is_unknown
 

@@ -137,6 +137,8 @@ class SimulatedShell(FakeShell):
         fails = self._workstation.request_fails(is_query=query is not None)
         if query is not None:
             reply = self._answer(query(*arguments), request, fails=fails)
+            if name == "pacemaker" and not fails:
+                self._workstation.record_sighting(self._machine.name)
         elif fails:
             reply = Reply(exit_code=1, stderr=b"Cannot allocate memory")
         else:

@@ -235,8 +235,19 @@ def _false_fencings(cluster: SimulatedCluster, invocation: Invocation) -> Iterat
         node = cluster.nodes[name]
         is_own = any(reset.node == name for plan in invocation.plans for reset in plan.impact.resets)
         runs_services = any(name in cluster.hosts(service) for service in cluster.services)
+        # If no query could show the fencing, a reboot comes too late once the node has rejoined.
+        is_admitted = "ran on two nodes" in invocation.last_message and cluster.pacemaker.has_joined(node)
+        if is_admitted and not _has_seen_fencing(cluster, invocation, name):
+            continue
         if is_own and invocation.words[0] == "failover-test" and node.boots == boots and runs_services:
             yield Violation("false fencing", f"{name} counts as fenced, but still runs a service")
+
+
+def _has_seen_fencing(cluster: SimulatedCluster, invocation: Invocation, name: str) -> bool:
+    """True if Pacemaker has answered a query between a node's false fencing and the end of its fault."""
+    fenced_at = next(at for at, text in cluster.trace if f"{name} counts as fenced" in text)
+    ends = [at for at, text in cluster.trace if at > fenced_at and text.startswith("membership") and name in text]
+    return any(fenced_at < at < min(ends, default=math.inf) for at in invocation.answered_at)
 
 
 def _untrue_services(cluster: SimulatedCluster, invocation: Invocation) -> Iterator[Violation]:
@@ -317,5 +328,17 @@ def _missing_outages(cluster: SimulatedCluster, invocation: Invocation) -> Itera
         is_visible = min(since + SILENT_SECONDS, until + _TOLERANCE) <= invocation.last_request_at
         is_reported = any(_overlaps(outage, service, since, until) for outage in _stops(invocation))
         is_continued = any((other, end) == (service, since) for other, _, end in cluster.ended_outages)
-        if since >= invocation.interventions[0].at and is_visible and not (is_reported or is_continued):
+        is_admitted = _is_admitted_gap(invocation, service, since)
+        if since >= invocation.interventions[0].at and is_visible and not (is_reported or is_continued or is_admitted):
             yield Violation("missing outage", f"{service} from {since:.1f} to {until:.1f} s")
+
+
+def _is_admitted_gap(invocation: Invocation, service: str, at: float) -> bool:
+    """True if the result lists a time around `at` as not observed, and no answer in it has shown the service."""
+    for period in invocation.outcome.get("not_observed", ()):
+        since, until = _period(period)
+        seen = [when for when, name in invocation.sightings if name == service]
+        was_seen = any(since + _TOLERANCE < when < until - _TOLERANCE for when in seen)
+        if period["service"] in ("", service) and since <= at <= until and not was_seen:
+            return True
+    return False

@@ -93,7 +93,7 @@ class Queries:
     def service_check(self, service: str, *_: str) -> Reply:
         """The request passes on a node that provides the service, unless that node has the file BROKEN_FILE."""
         if BROKEN_FILE in self._node.files:
-            return Reply(b"curl: (22) The requested URL returned error: 500\n", stderr=b"exit 22\n")
+            return Reply(b"cannot store the order of alice@example.org\n", stderr=b"exit 22\n")
         is_serving = self._node.name in self._cluster.hosts(service) and service not in self._cluster.down_since
         if not is_serving:
             return Reply(b"curl: (7) Failed to connect\n", stderr=b"exit 7\n")

@@ -210,6 +210,8 @@ class ScenarioRun:
     def _check_leftovers(self, invocation: Invocation) -> None:
         """Once a change is closed, nothing of it is left, or the last message lists what is."""
         message = invocation.messages if "--forget" in invocation.words else invocation.last_message
+        if invocation.code is None:  # a killed command has no result, but has printed its warnings
+            message = " ".join(line for line in invocation.messages.splitlines() if "may be left" in line)
         for leftover in self.leftovers():
             if not leftover.is_listed_in(message):
                 self.violations.append(Violation(f"leftover {leftover.kind}", str(leftover)))

@@ -63,6 +63,10 @@ class Invocation:
     plans: list[ChangePlan] = field(default_factory=list, repr=False)
     """The approved plans."""
     interventions: list[Intervention] = field(default_factory=list, repr=False)
+    answered_at: list[float] = field(default_factory=list, repr=False)
+    """The time of each answer of a Pacemaker that had a DC."""
+    sightings: list[tuple[float, str]] = field(default_factory=list, repr=False)
+    """The time and the service of each answer of a Pacemaker that knew the service's true state."""
     crash: str = ""
     is_endless: bool = False
     is_hindered: bool = False
@@ -134,6 +138,17 @@ class Workstation:
         self.points.append((node, name))
         self.invocations[-1].last_request_at = self.cluster.clock.now
         self.on_point(node, name)
+
+    def record_sighting(self, node: str) -> None:
+        """Record what an answer of this node's Pacemaker has shown."""
+        cluster = self.cluster
+        controller = cluster.controller_of(cluster.nodes[node])
+        if not controller.cib.dc or not controller.has_joined(cluster.nodes[node]):
+            return
+        self.invocations[-1].answered_at.append(cluster.clock.now)
+        for service in cluster.services:
+            if all(controller.has_joined(cluster.nodes[host]) for host in cluster.hosts(service)):
+                self.invocations[-1].sightings.append((cluster.clock.now, service))
 
     def record_change(self, text: str, before: bytes, node: str, calls: Sequence) -> None:
         if calls:

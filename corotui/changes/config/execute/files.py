@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from corotui.changes.config.execute.run import RolloutRun, read_sums
 from corotui.changes.config.proxmox.publishing import publish, publish_previous
-from corotui.cluster.events import ProgressState
+from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_PATH
@@ -246,7 +246,9 @@ async def unstage(run: RolloutRun) -> str:
         return ""
     paths = sorted({run.staged_path(file.path) for node in left for file in run.plan.changed_files(node)})
     names = format_list([node.name for node in left])
-    return f"Staged files may be left on {names} ({', '.join(paths)}). The next rollout deletes them."
+    text = f"Staged files may be left on {names} ({', '.join(paths)}). The next rollout deletes them."
+    run.report(Note(text=text, is_warning=True))  # the run is closed some time before its result is printed
+    return text
 
 
 async def delete_abandoned_files(shell: Shell) -> None:

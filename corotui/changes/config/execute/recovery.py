@@ -62,6 +62,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.predict.assumed import failed_since, with_placements
 from corotui.engine.predict.prediction import Predictor
 from corotui.engine.predict.resets import stack_of
+from corotui.engine.predict.unknowns import rejoining_unknowns
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import (
     COMMIT,
@@ -139,6 +140,7 @@ async def plan_recovery(
     predictor = Predictor(work.impact, context, plan.node_names)
     prediction = await (predictor.predict_held_maintenance(nodes) if is_held else predictor.predict(nodes))
     impact = predictor.impact_with(prediction)
+    impact = replace(impact, risks=(*impact.risks, *rejoining_unknowns(stack_of(snapshots), ring)))
     assumed = predictor.assumptions(impact)
     expectation = prediction.expectation
     failed: tuple[str, ...] = ()

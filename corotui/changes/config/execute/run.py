@@ -297,4 +297,6 @@ def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
 def supervised_parts(plan: Plan) -> Supervised:
     """Return the parts of a rollout's plan that the supervision needs."""
     nodes = tuple(node.name for node in plan.nodes if node.pacemaker)
-    return Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, nodes)
+    return Supervised(
+        plan.assumed, plan.expected_ring, plan.impact.down_services, nodes, has_services=bool(plan.impact.services)
+    )

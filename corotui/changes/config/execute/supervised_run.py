@@ -14,7 +14,12 @@ from corotui.changes.config.execute.verification import find_differences, read_h
 from corotui.changes.config.execute.waiting import pacemaker_nodes
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
-from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime, describe_unverified
+from corotui.engine.observe.deviation_text import (
+    describe_deviations,
+    describe_downtime,
+    describe_unobserved,
+    describe_unverified,
+)
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.observe.history_check import History, newly_fenced
 from corotui.engine.observe.waits import HaltedError
@@ -59,7 +64,7 @@ async def run_supervised(run: RolloutRun, work: Callable[[], Awaitable[Outcome]]
         await _observe_result(run)
         await _record_fencings(run, history)
     outcome = _reported(run, replace(outcome, problems={**outcome.problems, **problems}), hold)
-    return supervisor.clients.with_way_back(outcome)
+    return supervisor.complete(outcome)
 
 
 async def _wait_for_clients(run: RolloutRun) -> None:
@@ -137,8 +142,9 @@ async def _finish_after_error(run: RolloutRun, failure: CorotuiError | Exception
     await _observe_result(run)
     await run.supervisor.see_last_clients()
     failed = [error.node for error in known_errors(failure) if error.node]
+    unobserved = describe_unobserved(run.supervisor.unobserved(is_verified=False))
     for error in known_errors(failure)[-1:]:
-        error.changed = " ".join(filter(None, (*_findings(run, failed), error.changed)))
+        error.changed = " ".join(filter(None, (*_findings(run, failed), *unobserved, error.changed)))
 
 
 async def _verified(run: RolloutRun, outcome: Outcome, history: History) -> Outcome:
