@@ -26,6 +26,7 @@ _SCREEN_COMMAND = regex(
 )
 _PAGE_COMMAND = regex(r"(?<!`)`corotui man ([a-z/-]+)`")
 _CLEANUP_COMMAND = regex(r"(?<!`)`corotui cleanup ([\w.:-]+)`")
+_MOVE_COMMAND = regex(r"(?<!`)`corotui move ([\w.:-]+ [\w.:-]+)`")
 _ACCEPTS_HOST = regex(r"`corotui (?:doctor|fencing status|report|review|status|watch|why)\b(?!.* --record)")
 _OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
 _NAMES_ITS_INPUT = regex(
@@ -68,6 +69,7 @@ class Target:
             text = _SCREEN_COMMAND.sub(self._name_screen, text)
             text = _PAGE_COMMAND.sub(r"`:man \1`", text)
             text = _CLEANUP_COMMAND.sub(r"`:cleanup \1`", text)
+            text = _MOVE_COMMAND.sub(r"`:move \1`", text)
         if self == NO_TARGET:
             return text
         text = text.replace(_OWN_CONF, f"`corotui conf check {command(f'{self.place}/corosync.conf')}")

@@ -17,7 +17,7 @@ from corotui.engine.approve.harms import DOWNTIME, Accepted, Harm
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.guard import Guard
 from corotui.engine.observe.check_log import CheckLog
-from corotui.engine.observe.service_checks import ServiceWatch
+from corotui.engine.observe.service_checks import ClientChecks
 from corotui.engine.observe.service_tests import approved_tests
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import ACCEPTED, CHECK_LOG, CHECKED_SERVICES, Journal, RunRecord, RunState
@@ -62,7 +62,7 @@ class LockedChange:
         return Guard(self.accepted, commands, self._save_accepted)
 
     @cached_property
-    def clients(self) -> ServiceWatch:
+    def clients(self) -> ClientChecks:
         """The services' checks and probes, for each `Supervisor` of the change."""
         log = CheckLog()
         if self.interrupted is not None:
@@ -71,7 +71,7 @@ class LockedChange:
         log = replace(log, waiting_writes=tuple(dict.fromkeys((*log.waiting_writes, *self.waiting_writes))))
         tests = approved_tests(self.site.directory, self.site.report)
         # A recovery that continues must not excuse a failure that the change may have caused.
-        return ServiceWatch(tests, log, self._save_checks, excuses_failures=self.interrupted is None or self.is_undo)
+        return ClientChecks(tests, log, self._save_checks, excuses_failures=self.interrupted is None or self.is_undo)
 
     def _save_checks(self, log: CheckLog) -> None:
         with suppress(LocalWriteError):  # the next step reports that

@@ -61,16 +61,16 @@ def test_probe_must_succeed_first(driver: Driver, monkeypatch: pytest.MonkeyPatc
     assert (driver.calls, driver.is_interrupted) == ([], False)
 
 
-@pytest.mark.parametrize(("line", "boots"), [("reboot", 1), ("move db node2", 0)])
+@pytest.mark.parametrize("line", ["reboot", "move db node2"])
 def test_change_fails_if_the_client_does_not_recover(
-    driver: Driver, monkeypatch: pytest.MonkeyPatch, line: str, boots: int
+    driver: Driver, monkeypatch: pytest.MonkeyPatch, line: str
 ) -> None:
     driver.at(
         lambda: monkeypatch.setattr("corotui.monitor.services.client_probe._run_command", AsyncMock(return_value="no")),
         event="step-changed",
     )
     driver.accept(f"{line} {PROBE}", code=1)
-    assert sum(driver.boots) == boots
+    assert sum(driver.boots) == 0
 
 
 def test_recovery_runs_no_probe(driver: Driver, monkeypatch: pytest.MonkeyPatch, report: Path) -> None:

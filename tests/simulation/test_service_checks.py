@@ -64,7 +64,7 @@ def test_reboot_halts_before_it_stops_the_node_that_the_service_has_left(single:
     outcome = single.accept(f"reboot -o {report}", code=1)
     assert (single.boots, single.standbys, single.is_interrupted) == ([0, 1, 1], [], True)
     assert (outcome["result"], kinds(outcome)) == ("failed", [("check-failed", "db")])
-    assert "alice@example.org" in outcome["deviations"][0]["detail"]
+    assert "alice@example.org" in outcome["what"]
     assert "up again" not in outcome["what"]
     assert "`corotui move db node1`" in outcome["next"]
     written = json.loads(report.read_text())
@@ -73,19 +73,20 @@ def test_reboot_halts_before_it_stops_the_node_that_the_service_has_left(single:
     ]
     assert "alice" not in report.read_text()
     assert "The check of db failed on" in written["what"]
+    assert "`corotui move db node1`" in written["stops"][0]  # the console shows this text
 
 
 def test_way_back_ends_the_outage_and_the_reboot_continues_after_the_repair(single: Driver) -> None:
-    single.accept("reboot", code=1)
+    single.accept("reboot node1", code=1)
     assert single.accept("move db node1")["down_services"] == []
     repair_nodes(single)
     assert single.accept("recover")["down_services"] == []
-    assert single.boots == [1, 1, 1]
+    assert single.boots == [1, 0, 0]
 
 
 @pytest.mark.parametrize("is_colleague", [False, True])
 def test_recovery_does_not_excuse_a_check_that_the_change_has_broken(single: Driver, is_colleague: bool) -> None:
-    single.accept("reboot", code=1)
+    single.accept("reboot node1", code=1)
     if is_colleague:
         with single.workstation.colleague():
             with pytest.MonkeyPatch.context() as patch:
@@ -99,7 +100,7 @@ def test_recovery_does_not_excuse_a_check_that_the_change_has_broken(single: Dri
 
 @pytest.mark.parametrize(("is_repaired", "code"), [(False, 1), (True, 0)])
 def test_undo_ends_the_reboot_and_reports_the_present_check(single: Driver, is_repaired: bool, code: int) -> None:
-    single.accept("reboot", code=1)
+    single.accept("reboot node1", code=1)
     if is_repaired:
         repair_nodes(single)
     outcome = single.accept("recover --undo", code=code)
@@ -127,7 +128,7 @@ def test_change_fails_if_the_check_fails_on_the_new_node(single: Driver, line: s
     assert COROSYNC in single.cluster.nodes["node1"].units
 
 
-@pytest.mark.parametrize("line", ["restart", "upgrade", "key rotate"])
+@pytest.mark.parametrize("line", ["restart", pytest.param("upgrade", marks=pytest.mark.repetition), "key rotate"])
 def test_rollout_changes_no_further_node_and_ends_its_maintenance_mode(start: Start, line: str) -> None:
     driver = with_check(start("promotable"))
     driver.at(lambda: break_nodes(driver, *driver.layout.names), request="after-start-pacemaker")
@@ -140,9 +141,9 @@ def test_rollout_changes_no_further_node_and_ends_its_maintenance_mode(start: St
 def test_reboot_halts_if_a_clone_fails_its_check_on_the_returned_node(start: Start) -> None:
     driver = with_check(start("group"), "shared")
     driver.at(lambda: break_nodes(driver, "node2"), step="reboot", node="node2", state="done")
-    outcome = driver.accept("reboot", code=1)
+    outcome = driver.accept("reboot node2 node3", code=1)
     assert (outcome["deviations"][0]["nodes"], outcome["down_services"]) == (["node2"], [])
-    assert sum(driver.boots) < 3
+    assert driver.boots == [0, 1, 0]
 
 
 def test_outage_lasts_until_the_check_passes(single: Driver) -> None:
@@ -160,8 +161,8 @@ def test_outage_lasts_until_the_check_passes(single: Driver) -> None:
         ("promotable", "stop"),
         ("promotable", "restart --together"),
         ("promotable", "restart --move-resources"),
-        ("promotable", "reboot"),
-        ("promotable", "failover-test --case isolate"),
+        pytest.param("promotable", "reboot", marks=pytest.mark.repetition),
+        pytest.param("promotable", "failover-test --case isolate", marks=pytest.mark.repetition),
         ("pair", "reboot"),
         ("pair", "standby node2"),
         ("pair", "stop node2"),
@@ -184,8 +185,8 @@ def test_check_governs_again_once_the_standby_of_a_pair_is_back(start: Start) ->
 
 def test_check_that_failed_before_halts_nothing_and_is_not_called_up(single: Driver) -> None:
     break_nodes(single, "node1")
-    outcome = single.accept("reboot")
-    assert (single.boots, outcome["down_services"]) == ([1, 1, 1], [{"name": "db", "since": None}])
+    outcome = single.accept("reboot node1")
+    assert (single.boots, outcome["down_services"]) == ([1, 0, 0], [{"name": "db", "since": None}])
     assert "up again" not in outcome["what"]
 
 

@@ -25,7 +25,7 @@ from corotui.cluster.phrasing import format_list
 from corotui.engine.guard import Guard, GuardedStep
 from corotui.engine.observe.deviations import Deviation, DeviationKind
 from corotui.engine.observe.history_check import History, history_differences, newly_fenced, read_first_history
-from corotui.engine.observe.service_checks import ServiceWatch
+from corotui.engine.observe.service_checks import ClientChecks
 from corotui.engine.observe.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError
@@ -64,7 +64,7 @@ class ActionRun:
     """
 
     def __init__(
-        self, plan: ActionPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ServiceWatch
+        self, plan: ActionPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ClientChecks
     ) -> None:
         assert plan.expected_ring is not None
         self._plan = plan
@@ -75,7 +75,7 @@ class ActionRun:
             plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="", on_sample=self._watch_target
         )
         if isinstance(plan.request, MaintenanceRequest) and plan.request.is_on:
-            clients = ServiceWatch()  # the emergency brake changes no service, and a hung check must not delay it
+            clients = ClientChecks()  # the emergency brake changes no service, and a hung check must not delay it
         self._supervisor = Supervisor(watched, steps.shells, steps.report, stop, clients)
         self._is_blind = False  # True if the last query has failed
         self._result = ActionResult()

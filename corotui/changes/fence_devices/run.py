@@ -24,7 +24,7 @@ from corotui.engine.nodes.fence_secrets import (
 from corotui.engine.observe.deviation_text import describe_deviations, describe_downtime
 from corotui.engine.observe.deviations import DeviationKind
 from corotui.engine.observe.history_check import History, history_differences, read_first_history
-from corotui.engine.observe.service_checks import ServiceWatch
+from corotui.engine.observe.service_checks import ClientChecks
 from corotui.engine.observe.settling import AGENT_LIMIT, IDLE_LIMIT, observations_until_idle
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError
@@ -60,7 +60,7 @@ class FencingRun:
     """One change to fencing in progress. The caller holds the locks, and ends the run in the journal as `ends_as`."""
 
     def __init__(
-        self, plan: FencingPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ServiceWatch
+        self, plan: FencingPlan, steps: JournaledRun, guard: Guard, stop: StopRequest, clients: ClientChecks
     ) -> None:
         assert plan.expected_ring is not None
         watched = Supervised(plan.assumed, plan.expected_ring, plan.impact.down_services, reaction="")

@@ -114,7 +114,8 @@ async def _run(run: RebootRun, *, is_undo: bool = False) -> Ending:
     if end.errors:
         # The record goes to the nodes and into the report, so it has no output of a check.
         plain = replace(end, deviations=tuple(replace(item, detail="") for item in end.deviations))
-        stop = f"{format_datetime(time.time())}: {' '.join(describe_causes(plain))}"
+        sentences = (*describe_causes(plain), *run.supervisor.clients.describe_way_back())
+        stop = f"{format_datetime(time.time())}: {' '.join(sentences)}"
         run.record = replace(run.record, stops=(*run.record.stops, stop))
     run.save()
     outcome = run.supervisor.complete(describe_end(replace(end, record=run.record)))

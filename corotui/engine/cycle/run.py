@@ -17,7 +17,7 @@ from corotui.engine.guard import Guard
 from corotui.engine.observe.deadline import ProgressDeadline
 from corotui.engine.observe.deviation_text import describe_deviation
 from corotui.engine.observe.deviations import is_about_clients
-from corotui.engine.observe.service_checks import ServiceWatch
+from corotui.engine.observe.service_checks import ClientChecks
 from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.observe.waits import HaltedError, Waits
 from corotui.engine.predict.sample import Sample
@@ -85,7 +85,7 @@ class CycleContext:
     lock: ClusterLock
     stop: StopRequest
     guard: Guard
-    clients: ServiceWatch = field(default_factory=ServiceWatch)
+    clients: ClientChecks = field(default_factory=ClientChecks)
 
     @classmethod
     def of(cls, change: LockedChange, steps: JournaledRun, access: NodeAccess) -> CycleContext:

@@ -7,6 +7,7 @@ from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.engine.predict.assumptions import Assumptions, Instance
 from corotui.engine.predict.sample import Sample
 from corotui.monitor.model import Ring
@@ -51,8 +52,8 @@ class Deviation:
     """The service or resource, or "" if the deviation concerns nodes or the whole cluster."""
     nodes: tuple[str, ...] = ()
     """The nodes, by corotui's name."""
-    detail: str = field(default="", compare=False)
-    """The error of a check or a probe."""
+    detail: str = field(default="", compare=False, metadata=NOT_STORED)
+    """The error of a check or a probe. Only its sentence has it."""
 
 
 def is_about_clients(deviation: Deviation) -> bool:

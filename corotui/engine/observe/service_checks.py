@@ -39,7 +39,7 @@ _MOVE_LIMIT = 900.0
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class ServiceScene:
     """Where the services are."""
 
     state: Pacemaker | None
@@ -54,7 +54,7 @@ class Scene:
     """True while the change keeps a node out of service."""
 
 
-Look = Callable[[], Awaitable[Scene]]
+Look = Callable[[], Awaitable[ServiceScene]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ class _Miss:
     """True if Pacemaker is still working."""
 
 
-class ServiceWatch:
+class ClientChecks:
     """The checks and probes of one change. The engine creates it, and a `Supervisor` runs it."""
 
     def __init__(
@@ -97,7 +97,7 @@ class ServiceWatch:
         self._excuses_failures = excuses_failures
         self._has_begun = False
         self._prober: Prober | None = None
-        self._scene: Scene | None = None
+        self._scene: ServiceScene | None = None
         self._turn = asyncio.Lock()  # two runs of a check that writes could block each other
 
     @property
@@ -121,8 +121,8 @@ class ServiceWatch:
         """Also wait for the probe that measures this change, which has already succeeded."""
         self._prober = prober
 
-    async def begin(self, scene: Scene) -> list[str]:
-        """Run everything once per change. Return a sentence for each test that is left out, because it fails."""
+    async def begin(self, scene: ServiceScene) -> list[str]:
+        """Run everything once per change. Return a sentence for each failure."""
         if self._has_begun:
             return []
         self._has_begun = True
@@ -133,7 +133,7 @@ class ServiceWatch:
         failures = [deviation for deviations in found for deviation in deviations]
         return [f"{describe_deviation(item)} That was before the change, so it cannot halt it." for item in failures]
 
-    async def _run_first(self, test: ServiceTest, scene: Scene) -> list[Deviation]:
+    async def _run_first(self, test: ServiceTest, scene: ServiceScene) -> list[Deviation]:
         place = self._place(test, scene)
         if not place.is_due or (test.service, test.witness) in self._histories:
             return []
@@ -151,7 +151,7 @@ class ServiceWatch:
         self._histories[test.service, test.witness] = replace(history, excused_on=excused)
         return failed
 
-    async def follow(self, latest: Callable[[], Scene], look: Look) -> None:
+    async def follow(self, latest: Callable[[], ServiceScene], look: Look) -> None:
         """Repeat the checks until cancelled. `latest` returns the last known scene, and `look` queries a new one."""
         checks = [test for test in self._tests if test.probe is None]
         while checks:
@@ -202,14 +202,16 @@ class ServiceWatch:
             misses.append(_Miss(Deviation(DeviationKind.PROBE_FAILED, detail=obstacle)))
         return misses
 
-    def _expects_outage(self, scene: Scene) -> bool:
-        if not scene.has_absent_node:
-            return False
+    def _expects_outage(self, scene: ServiceScene) -> bool:
         if scene.state is None:
-            return True
-        return any(not item.is_working or self._may_hang(item, scene) for item in scene.state.services)
+            return scene.has_absent_node
+        for service in scene.state.services:
+            is_down = service.state is ServiceState.DOWN and scene.has_absent_node
+            if is_down or self._may_hang(service, scene):
+                return True
+        return False
 
-    async def _run(self, test: ServiceTest, scene: Scene, look: Look, *, stops_early: bool) -> list[_Miss]:
+    async def _run(self, test: ServiceTest, scene: ServiceScene, look: Look, *, stops_early: bool) -> list[_Miss]:
         history = self._history(test)
         if test.probe is not None and history.passed_at is None:
             return []
@@ -220,7 +222,7 @@ class ServiceWatch:
         passed, failed = await run_test(test, place.nodes, scene.shells, stops_early=stops_early)
         has_failed = any(item.kind is not DeviationKind.CHECK_NOT_RUN for item in failed)
         if passed is not None:
-            history = history.after_pass(time.time(), passed)
+            history = _after_pass(history, passed, place, scene)
         elif has_failed and history.ongoing is None:
             # Pacemaker may have begun to stop the service since its state was read.
             latest = await look()
@@ -241,14 +243,13 @@ class ServiceWatch:
         if earlier is None or replace(earlier, passed_at=history.passed_at) != history:
             self._save(self.log)
 
-    def _place(self, test: ServiceTest, scene: Scene) -> _Place:
+    def _place(self, test: ServiceTest, scene: ServiceScene) -> _Place:
         state = scene.state
-        if state is None and scene.runs_pacemaker:
-            return _Place(is_awaited=True)
         service = _service_named(test.service, state)
+        if service is None and test.probe is not None and self._is_outside_pacemaker(test, scene):
+            return _Place(is_due=True)
         if state is None or service is None:
-            # A probe also works for a service that Pacemaker does not run.
-            return _Place(is_due=test.probe is not None and _service_named(test.service, scene.before) is None)
+            return _Place(is_awaited=state is None and scene.runs_pacemaker)
         if self._may_hang(service, scene):
             return _Place()
         if not service.is_working and not service.main.managed:
@@ -264,7 +265,15 @@ class ServiceWatch:
         # A check never runs on a remote or guest node.
         return _Place(nodes, is_due=bool(nodes) or test.probe is not None)
 
-    def _may_hang(self, service: PacemakerService, scene: Scene) -> bool:
+    def _is_outside_pacemaker(self, test: ServiceTest, scene: ServiceScene) -> bool:
+        """True for a service that Pacemaker does not run, such as a guest of Proxmox VE. Only a probe can test it."""
+        if self._history(test).passed_on:
+            return False
+        if scene.before is None:
+            return not scene.runs_pacemaker
+        return _service_named(test.service, scene.before) is None
+
+    def _may_hang(self, service: PacemakerService, scene: ServiceScene) -> bool:
         """True if the plan has announced that writes wait for a standby, and a standby is missing now."""
         if service.name not in self._waiting_writes:
             return False
@@ -273,9 +282,9 @@ class ServiceWatch:
 
     def with_way_back(self, outcome: Outcome) -> Outcome:
         """Return the outcome with the commands that end the outages of its checks, as its first next step."""
-        return replace(outcome, next_step=" ".join((*self._describe_way_back(), outcome.next_step)).strip())
+        return replace(outcome, next_step=" ".join((*self.describe_way_back(), outcome.next_step)).strip())
 
-    def _describe_way_back(self) -> list[str]:
+    def describe_way_back(self) -> list[str]:
         """Return how to move each service whose test is failing to the node on which the test last passed."""
         scene = self._scene
         if scene is None or scene.state is None:
@@ -300,7 +309,7 @@ def _service_named(name: str, state: Pacemaker | None) -> PacemakerService | Non
     return next((service for service in services if service.name == name), None)
 
 
-def _move_commands(service: str, target: str, scene: Scene) -> list[str]:
+def _move_commands(service: str, target: str, scene: ServiceScene) -> list[str]:
     """Return the commands that move a service to a node. There are none if the node has left the cluster."""
     assert scene.state is not None
     lines = []
@@ -315,7 +324,17 @@ def _move_commands(service: str, target: str, scene: Scene) -> list[str]:
     return lines
 
 
-def _unanswered(history: CheckHistory, scene: Scene) -> list[_Miss]:
+def _after_pass(history: CheckHistory, passed: tuple[str, ...], place: _Place, scene: ServiceScene) -> CheckHistory:
+    if history.ongoing is not None:  # the service works again, so a return to a node where it failed is a new failure
+        history = replace(history, excused_on=tuple(node for node in history.excused_on if node in place.nodes))
+    history = history.after_pass(time.time(), passed)
+    if scene.state is None:
+        return history
+    # The service may have left the node since this state, and some checks still pass there.
+    return replace(history, passed_at=scene.state.taken_at)
+
+
+def _unanswered(history: CheckHistory, scene: ServiceScene) -> list[_Miss]:
     """Return the miss of a test that has passed before, and that cannot run yet."""
     if history.passed_at is None:
         return []

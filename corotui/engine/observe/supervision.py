@@ -35,7 +35,7 @@ from corotui.engine.observe.outages import (
     UnobservedPeriod,
 )
 from corotui.engine.observe.probe import CLIENT_LIMIT
-from corotui.engine.observe.service_checks import Scene, ServiceWatch
+from corotui.engine.observe.service_checks import ClientChecks, ServiceScene
 from corotui.engine.observe.waits import HaltedError, Waits, cancel
 from corotui.engine.observe.witnesses import Witnesses
 from corotui.engine.observe.write_watch import WriteWatch
@@ -93,7 +93,7 @@ class Supervisor:
     """
 
     def __init__(
-        self, plan: Supervised, shells: Shells, report: EventSink, stop: StopRequest, clients: ServiceWatch
+        self, plan: Supervised, shells: Shells, report: EventSink, stop: StopRequest, clients: ClientChecks
     ) -> None:
         assumed = plan.assumed
         self.clients = clients
@@ -213,7 +213,7 @@ class Supervisor:
         with suppress(HaltedError):
             await self.waits.wait(self.clients.awaited, CLIENT_LIMIT, self.clients.refresh(self._query_scene))
 
-    async def _query_scene(self) -> Scene:
+    async def _query_scene(self) -> ServiceScene:
         if self._comparable_witnesses():
             sample = await self._sample()
         else:  # the change has started Pacemaker, or has restarted it everywhere
@@ -222,17 +222,17 @@ class Supervisor:
             sample = self.last  # unmanaged services stay where they are
         return self._scene(None if sample is None else sample.state)
 
-    def _last_scene(self) -> Scene:
+    def _last_scene(self) -> ServiceScene:
         return self._scene(None if self.last is None else self.last.state)
 
-    def _scene(self, state: Pacemaker | None) -> Scene:
+    def _scene(self, state: Pacemaker | None) -> ServiceScene:
         own_names: dict[str, str] = {}
         for node in state.members if state else ():
             for name in (self.assumed.own_name(node.name), self._expected_ring.names.get(node.node_id or 0)):
                 if name is not None and name in self.shells.by_node:
                     own_names.setdefault(node.name, name)
         runs_pacemaker = any(name not in self.away for name in self._pacemaker_nodes)
-        return Scene(state, self.shells, own_names, runs_pacemaker, self.assumed.pacemaker, bool(self.away))
+        return ServiceScene(state, self.shells, own_names, runs_pacemaker, self.assumed.pacemaker, bool(self.away))
 
     async def follow_writes(self) -> None:
         """Query the primaries until cancelled."""
