@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from corotui.directory import approvals
+from corotui.engine.observe import supervision
 from corotui.monitor.services import client_probe
 from tests.support.fake_shell import Reply
 from tests.support.simulation.driver import KILLED, SINGLE, Driver, Start
+from tests.support.simulation.layouts import LAYOUTS
 from tests.support.simulation.node import COROSYNC
 from tests.support.simulation.queries import BROKEN_FILE, Queries
 
@@ -146,6 +149,18 @@ def test_reboot_halts_if_a_clone_fails_its_check_on_the_returned_node(start: Sta
     assert driver.boots == [0, 1, 0]
 
 
+def test_pass_on_the_node_that_the_service_has_left_does_not_split_the_outage(
+    single: Driver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def tests_only_the_node(_: Queries, _service: str, node: str, *__: str) -> Reply:
+        return Reply(stderr=b"exit 0\n" if node == "node1" else b"exit 1\n")
+
+    monkeypatch.setattr(Queries, "service_check", tests_only_the_node)
+    monkeypatch.setattr(supervision, "_PAUSE", 30.0)  # the checks get no new state during the move
+    (outage,) = single.accept("move db node2", code=1)["outages"]
+    assert (outage["cause"], outage["until"]) == ("change", None)
+
+
 def test_outage_lasts_until_the_check_passes(single: Driver) -> None:
     files = single.cluster.nodes["node2"].files
     single.at(lambda: single.cluster.clock.later(40, files.pop, BROKEN_FILE), request="after-cibadmin")
@@ -188,6 +203,12 @@ def test_check_that_failed_before_halts_nothing_and_is_not_called_up(single: Dri
     outcome = single.accept("reboot node1")
     assert (single.boots, outcome["down_services"]) == ([1, 0, 0], [{"name": "db", "since": None}])
     assert "up again" not in outcome["what"]
+
+
+def test_check_that_has_recovered_during_the_change_governs_its_later_steps(start: Start) -> None:
+    driver = with_check(start(replace(LAYOUTS["preferred"], has_readiness_command=False)))
+    break_nodes(driver, "node1")  # db prefers that node, so it returns there
+    assert kinds(driver.accept("reboot node1", code=1)) == [("check-failed", "db")]
 
 
 def test_start_fails_if_the_started_service_fails_its_check(single: Driver) -> None:
