@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.engine.observe.deviations import Deviation, DeviationKind
-from corotui.engine.observe.outages import MeasuredOutage, OutageCause
+from corotui.engine.observe.outages import MeasuredOutage, OutageCause, UnobservedPeriod, Witness
 from corotui.stack.pacemaker.status import Pacemaker
 
 _MAX_SENTENCES = 6
@@ -17,8 +17,14 @@ _CAUSES = {OutageCause.SOMEONE_ELSE: " because of someone else's change", Outage
 def describe_deviation(deviation: Deviation) -> str:
     """Return one sentence about what happened."""
     nodes = format_list(deviation.nodes, most=MAX_NAMES)
+    place = f" on {nodes}" if nodes else ""
+    error = f" ({deviation.detail})" if deviation.detail else ""
+    probe = f"The probe of {deviation.subject}" if deviation.subject else "The probe"
     sentences = {
         DeviationKind.SERVICE_DOWN: f"{deviation.subject} is down.",
+        DeviationKind.CHECK_FAILED: f"The check of {deviation.subject} failed{place}{error}.",
+        DeviationKind.PROBE_FAILED: f"{probe} failed from this machine{error}.",
+        DeviationKind.CHECK_NOT_RUN: f"The check of {deviation.subject} could not run{place}{error}.",
         DeviationKind.RESOURCE_FAILED: f"{deviation.subject} has failed on {nodes}.",
         DeviationKind.RESOURCE_STOPPED: f"{deviation.subject} stopped or was demoted on {nodes}.",
         DeviationKind.NODE_LOST: f"{nodes} left the cluster unexpectedly.",
@@ -63,6 +69,23 @@ def describe_unverified(nodes: Sequence[str]) -> list[str]:
     return [f"The state of the services is unknown on {format_list(nodes, most=_MAX_SENTENCES)}."] if nodes else []
 
 
+def describe_unobserved(periods: Sequence[UnobservedPeriod]) -> list[str]:
+    """Return a sentence for each time in which corotui could not tell whether a service was down."""
+    sentences = []
+    for period in periods[:_MAX_SENTENCES]:
+        times = f"from {format_clock(period.since)} until {format_clock(period.until)}"
+        if period.service:
+            sentences.append(f"{period.service} was not observed {times}, so it may have been down.")
+        else:
+            sentences.append(f"The services were not observed {times}, so they may have been down.")
+        if period.unfenced:
+            nodes = format_list(period.unfenced, most=MAX_NAMES)
+            sentences.append(f"It has started elsewhere, and may also still run on {nodes}, which was not fenced.")
+    if len(periods) > _MAX_SENTENCES:
+        sentences.append(f"`--json` lists all {len(periods)} times that were not observed.")
+    return sentences
+
+
 def describe_waits(waits: Sequence[MeasuredOutage]) -> list[str]:
     """Return sentences about the writes that have waited for a synchronous standby."""
     sentences = []
@@ -84,7 +107,7 @@ def _describe_stops(outages: Collection[MeasuredOutage], state: Pacemaker | None
             since = f"{format_clock(outage.since)} or earlier{_CAUSES.get(outage.cause, '')}"
             if outage.cause is OutageCause.EARLIER:
                 since = "before this change"
-            by_time.setdefault(since, []).append(outage.service)
+            by_time.setdefault(since + _according_to(outage), []).append(outage.service)
     sentences = []
     for since, names in by_time.items():
         sentences.append(f"{format_list(names)} {'has' if len(names) == 1 else 'have'} been down since {since}.")
@@ -114,8 +137,12 @@ def _describe_periods(outages: Sequence[MeasuredOutage]) -> str:
         period = f"from {format_clock(outage.since)} until {format_clock(outage.until)} ({length})"
         if outage.cause is OutageCause.FAILURE:
             period = f"from {format_clock(outage.since)} or earlier until {format_clock(outage.until)}"
-        periods.append(period + _CAUSES.get(outage.cause, ""))
+        periods.append(period + _CAUSES.get(outage.cause, "") + _according_to(outage))
     return ", and ".join(periods)
+
+
+def _according_to(outage: MeasuredOutage) -> str:
+    return "" if outage.seen_by is Witness.PACEMAKER else f", according to the {outage.seen_by}"
 
 
 def _describe_ended(name: str, periods: str, state: Pacemaker | None) -> str:

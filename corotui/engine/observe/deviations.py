@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from dataclasses import field, replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.engine.predict.assumptions import Assumptions, Instance
 from corotui.engine.predict.sample import Sample
 from corotui.monitor.model import Ring
@@ -21,6 +22,10 @@ class DeviationKind(StrEnum):
     """How the cluster differs from what the plan assumed, most important first. The values appear in JSON."""
 
     SERVICE_DOWN = "service-down"
+    CHECK_FAILED = "check-failed"
+    PROBE_FAILED = "probe-failed"
+    CHECK_NOT_RUN = "check-not-run"
+    """A check has passed earlier in the change, and cannot be run now."""
     RESOURCE_FAILED = "resource-failed"
     RESOURCE_STOPPED = "resource-stopped"
     """An instance has stopped or was demoted, without a recorded failure."""
@@ -47,6 +52,13 @@ class Deviation:
     """The service or resource, or "" if the deviation concerns nodes or the whole cluster."""
     nodes: tuple[str, ...] = ()
     """The nodes, by corotui's name."""
+    detail: str = field(default="", compare=False, metadata=NOT_STORED)
+    """The error of a check or a probe. Only its sentence has it."""
+
+
+def is_about_clients(deviation: Deviation) -> bool:
+    """True for the deviation of a service's check or probe."""
+    return deviation.kind in (DeviationKind.CHECK_FAILED, DeviationKind.PROBE_FAILED, DeviationKind.CHECK_NOT_RUN)
 
 
 def ring_deviations(assumed: Assumptions, ring: Ring, away: Collection[str]) -> set[Deviation]:

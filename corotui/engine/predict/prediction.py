@@ -19,7 +19,6 @@ from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, Sta
 from corotui.diagnosis.resets.model import Stack
 from corotui.diagnosis.resets.risks import assumed_coverage
 from corotui.diagnosis.resets.unknowns import unknown_impact
-from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORY
 from corotui.engine.predict.assumed import assumptions_of
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.data import data_impacts, misnamed_services, with_replicas_of
@@ -46,6 +45,7 @@ from corotui.engine.predict.takeovers import (
     late_block_risk,
     takeover_risks,
 )
+from corotui.engine.predict.unknowns import unblocked_shutdowns
 from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
@@ -333,6 +333,7 @@ class Predictor:
             is_simulated=prediction.expectation is not None,
             has_exact_nodes=prediction.expectation is None or prediction.expectation.is_exact,
         )
+        impact = replace(impact, risks=(*impact.risks, *unblocked_shutdowns(status, self.context.ring, impact)))
         impact = replace(impact, services=self._services(impact, prediction.services))
         return replace(impact, down_services=tuple(outage.service for outage in impact.lasting_outages))
 
@@ -397,7 +398,7 @@ _CHECK_FIRST = "Check with `crm_mon --one-shot --show-node-attributes --tickets`
 
 
 def leftover_fencing(cib: Cib, removed: Sequence[str]) -> list[str]:
-    """Return a warning for each fence device that lists a removed node, and for the node's password scripts. Pure."""
+    """Return a warning for each fence device that lists a removed node. Pure."""
     warnings = []
     for device in cib.devices:
         listed = [node for node in removed if device.hosts is not None and device.lists(node)]
@@ -409,9 +410,6 @@ def leftover_fencing(cib: Cib, removed: Sequence[str]) -> list[str]:
         else:
             advice = f"Remove {names} from its host list or map afterwards."
         warnings.append(one_line(f"The fence device {device.name} can still switch off {names}. {advice}"))
-    if warnings:
-        names = format_list(removed, most=MAX_LISTED)
-        warnings.append(f"Passwords of fence devices stay on {names}, in the CIB or in {SECRET_DIRECTORY}.")
     return warnings
 
 

@@ -210,6 +210,8 @@ class ScenarioRun:
     def _check_leftovers(self, invocation: Invocation) -> None:
         """Once a change is closed, nothing of it is left, or the last message lists what is."""
         message = invocation.messages if "--forget" in invocation.words else invocation.last_message
+        if invocation.code is None:  # a killed command has no result, but has printed its warnings
+            message = " ".join(line for line in invocation.messages.splitlines() if "may be left" in line)
         for leftover in self.leftovers():
             if not leftover.is_listed_in(message):
                 self.violations.append(Violation(f"leftover {leftover.kind}", str(leftover)))
@@ -270,7 +272,3 @@ def run_safely(scenario: Scenario | str) -> ScenarioRun:
     assert not run.violations, run.describe()
     assert set(run.struck) == set(run.scenario.disturbances), run.describe()
     return run
-
-
-class KnownRiskError(Exception):
-    """Only this error is expected, so that another violation or a crash still fails the test."""
