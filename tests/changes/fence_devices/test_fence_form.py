@@ -152,7 +152,7 @@ def test_script_prints_the_password_and_has_no_fixed_checksum() -> None:
 
 def test_removed_node_leaves_only_the_devices_that_list_it() -> None:
     config = with_fence_edit(EMPTY, FenceEdit(tuple(devices_of(BMC, request(ADDRESSES))))).config
-    device_warning, _ = leftover_fencing(config, ["node3"])
+    (device_warning,) = leftover_fencing(config, ["node3"])
     assert "corotui fencing remove fence-bmc-node3" in device_warning
     assert leftover_fencing(config, []) == []
 
