@@ -84,7 +84,7 @@ def has_timers(driver: Driver) -> bool:
 def test_nodes_start_the_device_if_corotui_is_killed_after_the_reload(start: Start) -> None:
     driver = start("group")
     driver.at("killed", request="after-while-running")
-    driver.accept("qdevice add arbiter", KILLED)
+    driver.accept("qdevice add arbiter --algorithm lms", KILLED)
     driver.cluster.clock.advance(5)
     assert (device_nodes(driver), has_timers(driver)) == (["node1", "node2", "node3"], False)
     driver.disturb("node-dies:node3")
@@ -95,7 +95,7 @@ def test_nodes_start_the_device_if_corotui_is_killed_after_the_reload(start: Sta
 def test_timer_starts_nothing_before_the_reload_and_ends_with_the_rollback(start: Start) -> None:
     driver = start("group")
     driver.at("killed", request="after-stage")
-    driver.accept("qdevice add arbiter", KILLED)
+    driver.accept("qdevice add arbiter --algorithm lms", KILLED)
     driver.settle()
     assert (device_nodes(driver), has_timers(driver)) == ([], True)
     driver.accept("recover --undo")

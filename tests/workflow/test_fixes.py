@@ -207,7 +207,7 @@ async def test_fix_keeps_the_risks_and_down_services_of_its_prediction(scene: Sc
     workflow = await scene.show(stacks.cluster(**FENCED))
     predicted = Prediction(risks=(StackRisk("fencing-unknown", Severity.ERROR, "x", "y"),), services=(DB_DOWN,))
     scene.monkeypatch.setattr(Predictor, "predict", AsyncMock(return_value=predicted))
-    scene.monkeypatch.setattr(fix_impact, "fetch_cib", AsyncMock())
+    scene.monkeypatch.setattr(fix_impact, "fetch_cib", AsyncMock(return_value=CibCopy(b"")))
     unchanged = Simulation((), running_on("node1"), running_on("node1"), CibCopy(b""))
     scene.monkeypatch.setattr(fix_impact, "simulate", AsyncMock(return_value=unchanged))
     fix = await workflow.fixes.plan(findings_of(END_STANDBY))

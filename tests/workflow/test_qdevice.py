@@ -59,7 +59,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     monkeypatch.setattr(qdevice.Qdevice, "_plan_adding", plan_adding)
     monkeypatch.setattr(qdevice.Qdevice, "_plan_removing", plan_removing)
     monkeypatch.setattr(qdevice, "query_host", query_host)
-    steps = ("prepare", "make_certificates", "start_device", "stop_device")
+    steps = ("prepare", "make_certificates", "arm_timers", "start_device", "stop_device")
     for name in (*steps, "end_certificates"):
         monkeypatch.setattr(execute, name, nothing)
     return created

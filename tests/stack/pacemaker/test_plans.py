@@ -95,5 +95,8 @@ async def test_advice_to_edit_an_unfencing_device_has_an_added_warning(machines:
         (await peer.run("systemctl start corosync && systemctl start pacemaker")).expect()
     cluster = Cluster("db", tuple(Node(name, name) for name in NAMES))
     plan = await plan_rollout(Shells(machines), cluster, ring_conf(3, version=2), FACTS)
-    plain, unfencing = (step for step in plan.additions.manual_steps if step.kind is ManualStepKind.FENCE_DEVICE)
+    plain, unfencing, standby = (
+        step for step in plan.additions.manual_steps if step.kind is ManualStepKind.FENCE_DEVICE
+    )
+    assert "corotui unstandby node3" in standby.what
     assert unfencing.what.partition(plain.what.replace("dev1", "dev2"))[2]
