@@ -140,6 +140,7 @@ async def test_first_step_for_a_node_that_was_declared_dead_offers_its_removal(n
     conf = conf_of(nodes["node1"])
     found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf, declared={"node3": time.time()}, sleep=no_sleep)
     assert REMOVAL in errors(found.findings)[0].remedies[0].manual
+    assert errors(found.findings)[0].remedies[0].is_decision
 
 
 def test_declaration_is_remembered_until_the_node_is_back(directory: Directory) -> None:

@@ -83,6 +83,15 @@ def test_enabling_the_address_follows_a_repair_and_precedes_the_steps_for_blocke
     assert guide(context_of(ring), [*findings, link], cluster_health(ring)).finding == link
 
 
+@pytest.mark.parametrize("is_declared_dead", [False, True])
+def test_blocked_writes_come_before_a_node_only_if_it_was_declared_dead(is_declared_dead: bool) -> None:
+    ring = ring_with(ReplicaState.DISCONNECTED, blocks_writes=True)
+    power_on = Remedy("power on node1", manual="Use the BMC.", decides=is_declared_dead)
+    lost = Finding(Severity.ERROR, "node-unreachable", "It is off.", node="node1", remedies=(power_on,), basis=SEEN)
+    step = guide(context_of(ring), [lost, blocked_writes(ring)], cluster_health(ring)).finding
+    assert step.code == ("writes-blocked" if is_declared_dead else "node-unreachable")
+
+
 @pytest.mark.parametrize("is_disabled", [False, True])
 def test_step_for_a_failed_probe_is_to_enable_the_only_address(is_disabled: bool) -> None:
     ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)

@@ -150,10 +150,12 @@ def _power_on(context: DiagnosisContext, names: Sequence[str]) -> Remedy:
         manual += " If it ran a database's primary, it must be prepared first. That is unknown until Pacemaker answers."
         risk = Risk.NODE
     title = f"power on {format_list(names, most=4)}"
-    if _are_declared(context, names):
+    # The return of a node that was declared dead is not a repair that hanging writes could wait for.
+    is_declared = _are_declared(context, names)
+    if is_declared:
         title = f"remove {format_list(names, most=4)} from the cluster, or power on after a repair"
         manual = f"You have declared {format_list(names, most=4)} dead. {_removal_advice(names)} To power on: {manual}"
-    return Remedy(title, privileged=False, risk=risk, manual=manual)
+    return Remedy(title, privileged=False, risk=risk, manual=manual, decides=is_declared)
 
 
 def _is_pacemaker_unread(context: DiagnosisContext) -> bool:
