@@ -258,7 +258,7 @@ class Qdevice(Operations):
             raise WorkError("Stopped before the configuration was changed.", changed="")
         await self._roll_out_approved(approved)
         async with self._locked_progress(_ADDING):
-            await execute.start_device(run)
+            await execute.start_device(run, restarts=plan.replaces)
             ring = await execute.wait_for_vote(run, self._planned_ring(plan), plan.cluster_name)
             await execute.end_certificates(run.shells, "settle")
         return ring
@@ -289,7 +289,7 @@ class Qdevice(Operations):
                 async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "put-back")
                     if approved.plan.replaces and not all(report.votes for report in await query_device(run.shells)):
-                        await execute.start_device(run)  # the daemon reads its certificates only at startup
+                        await execute.start_device(run, restarts=True)  # it reads its certificates only at startup
         except (CorotuiError, ExceptionGroup) as failure:
             problems += [f"{e.node}: {e.what}" if e.node else e.what for e in known_errors(failure)] or [str(failure)]
         run.journal.end(run.run_id, RunState.OPEN if problems else RunState.UNDONE)

@@ -120,6 +120,7 @@ SEEDS = {
     203397: "corosync/qdevice/node-crashes:node3@ring#8/forget+2/colleague/first",
     203589: "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
     203704: "pair/key/killed@after-systemctl#2,node-dies:node1@runs-pacemaker#1/recover+30",
+    700205: "unfenced/qdevice/request-fails@ring#8,node-dies:node3@snapshot#12/undo+30",
 }
 
 

@@ -53,7 +53,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     async def query_host(*_: object) -> QnetdHost:
         return host
 
-    async def nothing(*_: object) -> None:
+    async def nothing(*_: object, **__: object) -> None:
         return None
 
     monkeypatch.setattr(qdevice.Qdevice, "_plan_adding", plan_adding)
@@ -66,7 +66,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
 
 
 def failing(error: Exception, before: Callable[[], None] = lambda: None) -> Callable[..., Awaitable[None]]:
-    async def fail(*_: object) -> None:
+    async def fail(*_: object, **__: object) -> None:
         before()
         raise error
 

@@ -351,11 +351,15 @@ async def arm_timers(shells: Shells) -> None:
     (await on_nodes(shells, arm)).raise_all()
 
 
-async def start_device(run: JournaledRun) -> None:
-    """Start and enable corosync-qdevice on all nodes. Raises the errors of failed nodes."""
+async def start_device(run: JournaledRun, *, restarts: bool = False) -> None:
+    """Start and enable corosync-qdevice on all nodes. Raises the errors of failed nodes.
+
+    A restart loads new certificates, but interrupts the vote of a daemon that the timer has already started.
+    """
+    action = "restart" if restarts else "start"
     line = (
         "systemctl reset-failed corosync-qdevice 2>/dev/null; "
-        "systemctl enable corosync-qdevice && systemctl restart corosync-qdevice"
+        f"systemctl enable corosync-qdevice && systemctl {action} corosync-qdevice"
     )
     await _change_service(run, line, "started corosync-qdevice")
 
