@@ -12,6 +12,7 @@ from corotui.changes.config.directory_files import raise_if_directory_changed
 from corotui.changes.config.execute.daemons import is_as_planned
 from corotui.changes.config.execute.device_vote import query_device
 from corotui.changes.config.execute.files import delete_abandoned_files
+from corotui.changes.config.execute.run import BeforeCommit
 from corotui.changes.config.link_detour import format_links
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import device_host
@@ -250,13 +251,12 @@ class Qdevice(Operations):
             async with lock_nodes(Shells({host.name: qnetd}), holder):
                 await execute.prepare(run, qnetd, host, plan, self.state.facts)
                 await execute.make_certificates(run, qnetd, plan.cluster_name, cluster_addresses(self.state.facts))
-            await execute.arm_timers(run.shells)
 
     async def _activate_device(self, run: JournaledRun, approved: Approved[QdevicePlan]) -> Ring:
         plan = approved.plan
         if self.store.stop_requested():
             raise WorkError("Stopped before the configuration was changed.", changed="")
-        await self._roll_out_approved(approved)
+        await self._roll_out_approved(approved, execute.arm_timers)
         async with self._locked_progress(_ADDING):
             await execute.start_device(run, restarts=plan.replaces)
             ring = await execute.wait_for_vote(run, self._planned_ring(plan), plan.cluster_name)
@@ -308,15 +308,19 @@ class Qdevice(Operations):
             await self._start_on_survivors(run, ring)
             raise WorkError("corosync-qdevice was started, because the cluster needs its vote for quorum", changed="")
 
-    async def _roll_out_approved(self, approved: Approved[QdevicePlan]) -> None:
+    async def _roll_out_approved(
+        self, approved: Approved[QdevicePlan], before_commit: BeforeCommit | None = None
+    ) -> None:
         shown = approved.plan.rollout
         assert shown is not None
         part = Approved(shown, approved.overrides | _finding_overrides(shown), approved.prompted)
-        await self._roll_out(await self.rollout.plan_remainder(part, changed=""))
+        await self._roll_out(await self.rollout.plan_remainder(part, changed=""), before_commit=before_commit)
 
-    async def _roll_out(self, approved: Approved[Plan], stop: StopRequest | None = None) -> None:
+    async def _roll_out(
+        self, approved: Approved[Plan], stop: StopRequest | None = None, before_commit: BeforeCommit | None = None
+    ) -> None:
         """Roll out corosync.conf. Raises WorkError unless all nodes use the new file afterwards."""
-        outcome = await self.rollout.execute(approved, stop=stop)
+        outcome = await self.rollout.execute(approved, stop=stop, before_commit=before_commit)
         if outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
             problems = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
             raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")

@@ -11,7 +11,7 @@ from functools import partial
 from corotui.changes.config.baseline import read_baseline
 from corotui.changes.config.directory_files import directory_digests, raise_if_directory_changed
 from corotui.changes.config.execute import transaction
-from corotui.changes.config.execute.run import Callbacks, steps_of
+from corotui.changes.config.execute.run import BeforeCommit, Callbacks, steps_of
 from corotui.changes.config.members import MemberRegistry
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.key_rotation import plan_key_rotation
@@ -227,7 +227,12 @@ class Rollout(Operations):
         )
 
     async def execute(
-        self, approved: Approved[Plan], *, refresh: bool = True, stop: StopRequest | None = None
+        self,
+        approved: Approved[Plan],
+        *,
+        refresh: bool = True,
+        stop: StopRequest | None = None,
+        before_commit: BeforeCommit | None = None,
     ) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
 
@@ -236,12 +241,14 @@ class Rollout(Operations):
         """
         if approved.plan.changed_members:  # a first rollout has them if it takes over the nodes of another cluster
             with self.store.needing_terminal():
-                return await self._execute(approved, refresh=refresh, stop=stop)
+                return await self._execute(approved, stop, before_commit, refresh=refresh)
         is_first = isinstance(approved.plan.request, ConfRequest) and self.state.is_setting_up
         with self.store.outlasting_terminal(when=is_first and bool(self.state.facts)):
-            return await self._execute(approved, refresh=refresh, stop=stop)
+            return await self._execute(approved, stop, before_commit, refresh=refresh)
 
-    async def _execute(self, approved: Approved[Plan], *, refresh: bool, stop: StopRequest | None) -> Outcome:
+    async def _execute(
+        self, approved: Approved[Plan], stop: StopRequest | None, before_commit: BeforeCommit | None, *, refresh: bool
+    ) -> Outcome:
         plan = approved.plan
         async with self.store.busy("rolling out"):
             stop = stop or self.store.stop_request
@@ -252,7 +259,8 @@ class Rollout(Operations):
                 await self.nodes.check_setup_again()
             edit = self.state.member_edit
             title = plan.request.title or f"Rollout to {format_count(len(plan.nodes), 'node')}"
-            outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)
+            work = self._roll_out(approved, shells, stop, before_commit)
+            outcome = await self.track(edit.title if edit else title, work, plan)
             if outcome.is_applied:
                 await self.members.record(plan, is_done=True)
             elif outcome.status is RolloutStatus.NOTHING and edit is not None:
@@ -288,7 +296,9 @@ class Rollout(Operations):
                 callbacks=self.callbacks(approved.prompted),
             )
 
-    async def _roll_out(self, approved: Approved[Plan], shells: Shells, stop: StopRequest) -> Outcome:
+    async def _roll_out(
+        self, approved: Approved[Plan], shells: Shells, stop: StopRequest, before_commit: BeforeCommit | None
+    ) -> Outcome:
         """Write the new files to the cluster directory, then roll out corosync.conf to the nodes.
 
         If the nodes do not end up with the new file, the directory's previous files are restored.
@@ -322,7 +332,7 @@ class Rollout(Operations):
                 title=edit.title if edit else "",
                 stop=stop,
                 diagnose=partial(self.diagnose, plan.conf),
-                callbacks=self.callbacks(approved.prompted),
+                callbacks=replace(self.callbacks(approved.prompted), before_commit=before_commit),
             )
         finally:
             earlier_files.settle(self.directory)

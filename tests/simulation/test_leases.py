@@ -94,7 +94,7 @@ def test_nodes_start_the_device_if_corotui_is_killed_after_the_reload(start: Sta
 
 def test_timer_starts_nothing_before_the_reload_and_ends_with_the_rollback(start: Start) -> None:
     driver = start("group")
-    driver.at("killed", request="after-stage")
+    driver.at("killed", request="after-commit")
     driver.accept("qdevice add arbiter --algorithm lms", KILLED)
     driver.settle()
     assert (device_nodes(driver), has_timers(driver)) == ([], True)
@@ -120,6 +120,7 @@ SEEDS = {
     203397: "corosync/qdevice/node-crashes:node3@ring#8/forget+2/colleague/first",
     203589: "promotable/maintenance/killed@16,node-crashes:node2@between,colleague-stops:node3@between/undo+30",
     203704: "pair/key/killed@after-systemctl#2,node-dies:node1@runs-pacemaker#1/recover+30",
+    710090: "corosync/qdevice/colleague-stops:node2@29/forget+30",
     700205: "unfenced/qdevice/request-fails@ring#8,node-dies:node3@snapshot#12/undo+30",
 }
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -17,6 +18,7 @@ from corotui.engine.guard import Guard
 from corotui.engine.record.steps import JournaledRun
 from corotui.engine.requests import ConfRequest
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
+from corotui.ssh.fanout import NodeResults
 from corotui.stack.facts.model import NodeFacts
 from corotui.workflow import qdevice
 from corotui.workflow.workflow import Workflow
@@ -59,9 +61,10 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     monkeypatch.setattr(qdevice.Qdevice, "_plan_adding", plan_adding)
     monkeypatch.setattr(qdevice.Qdevice, "_plan_removing", plan_removing)
     monkeypatch.setattr(qdevice, "query_host", query_host)
-    steps = ("prepare", "make_certificates", "arm_timers", "start_device", "stop_device")
+    steps = ("prepare", "make_certificates", "start_device", "stop_device")
     for name in (*steps, "end_certificates"):
         monkeypatch.setattr(execute, name, nothing)
+    monkeypatch.setattr(execute, "arm_timers", AsyncMock(return_value=NodeResults()))
     return created
 
 

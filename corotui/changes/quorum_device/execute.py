@@ -43,7 +43,7 @@ from corotui.monitor.query import query_ring
 from corotui.monitor.quorum_device.qdevice import parse_certificate
 from corotui.monitor.quorum_device.qnetd import parse_clients
 from corotui.setup.prerequisites.packages import install_packages
-from corotui.ssh.fanout import Shells, on_nodes
+from corotui.ssh.fanout import NodeResults, Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, RemoteScript, required_text
 from corotui.ssh.shell import Shell
 from corotui.stack.facts import daemons
@@ -340,15 +340,15 @@ async def prepare(
     (await run.on_nodes(PREPARE, run.shells.by_node, prepare_node)).raise_all()
 
 
-async def arm_timers(shells: Shells) -> None:
-    """Let each node start corosync-qdevice if corotui does not. Raises the errors of failed nodes."""
+async def arm_timers(shells: Shells) -> NodeResults[str]:
+    """Let each node start corosync-qdevice if corotui does not."""
 
     line = f"systemctl enable corosync-qdevice && {{ {arm_command(INTERVAL)}; }}"  # a reboot ends the timer
 
-    async def arm(shell: Shell) -> None:
-        (await shell.run(line, privileged=True, timeout=_LIMIT)).expect()
+    async def arm(shell: Shell) -> str:
+        return (await shell.run(line, privileged=True, timeout=_LIMIT)).expect().text
 
-    (await on_nodes(shells, arm)).raise_all()
+    return await on_nodes(shells, arm)
 
 
 async def start_device(run: JournaledRun, *, restarts: bool = False) -> None:

@@ -14,7 +14,10 @@ INTERVAL = 3
 AFTER_ROLLOUT = 60
 """Seconds for a removal, which releases the node's lock between the stop of the daemon and its rollout."""
 
-DISARM = f"systemctl stop {UNIT}.timer {UNIT}.service 2>/dev/null; systemctl reset-failed {UNIT}.service 2>/dev/null"
+DISARM = (
+    f"! systemctl -q is-active {UNIT}.timer || systemctl stop {UNIT}.timer {UNIT}.service 2>/dev/null; "
+    f"systemctl reset-failed {UNIT}.service 2>/dev/null"
+)
 
 # A corotui that holds the lock may be rolling the file back. A lock ends with its connection, or with its lease.
 # The text has no $ or %, which systemd would expand.

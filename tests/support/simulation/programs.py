@@ -27,7 +27,7 @@ def run_shell(
     node: SimulatedNode, command: str, stdin: bytes = b"", lock_token: str = "", *, is_timer: bool = False
 ) -> ShellResult:
     """Run shell code on a node's files."""
-    shown = {f"/run/active/{unit}": (0o644, b"") for unit in node.units}
+    shown = {f"/run/active/{unit}": (0o644, b"") for unit in (*node.units, *node.timers)}
     shown["/run/corotui/holder"] = (0o600, f"{lock_token} corotui\n".encode())
     if is_timer and node.locks:
         shown["/run/locked"] = (0o644, b"")

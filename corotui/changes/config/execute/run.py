@@ -53,15 +53,19 @@ NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
 """A function that runs the doctor and returns the findings, most likely cause first."""
 
+BeforeCommit = Callable[[Shells], Awaitable[NodeResults[str]]]
+
 
 @dataclass(frozen=True, slots=True)
 class Callbacks:
-    """What a run needs from its caller after a deviation. None means that the caller cannot provide it."""
+    """What a run needs from its caller. None means that the caller does not provide it."""
 
     reconnect: Callable[[Sequence[str]], Awaitable[Shells]] | None = None
-    """Connects to nodes again."""
+    """Connects to nodes again after a deviation."""
     confirm: Callable[[str, str], Awaitable[bool]] | None = None
     """Prompts the operator with a question and its explanation."""
+    before_commit: BeforeCommit | None = None
+    """Prepares the nodes for the new files, once the change can no longer be refused."""
 
 
 NO_CALLBACKS = Callbacks()

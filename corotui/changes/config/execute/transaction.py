@@ -537,6 +537,7 @@ async def run_transaction(run: RolloutRun) -> Outcome:
         check_unchanged,
         start_maintenance,
         _check_cluster,
+        _call_before_commit,
     ):
         try:
             results = await step(run)
@@ -555,6 +556,12 @@ async def _check_cluster(run: RolloutRun) -> NodeResults[str]:
     if plan.links_back or not (affects_members or plan.members.leaving):
         return NodeResults()
     return await halt_unless(run.supervisor.check, plan.names)
+
+
+async def _call_before_commit(run: RolloutRun) -> NodeResults[str]:
+    if run.callbacks.before_commit is None:
+        return NodeResults()
+    return await run.callbacks.before_commit(run.shells.for_nodes(run.plan.names))
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:
