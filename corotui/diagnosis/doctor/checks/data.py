@@ -585,7 +585,7 @@ def leftover_moves(context: DiagnosisContext) -> Iterator[Finding]:
                 Severity.WARNING,
                 MOVE_LEFT,
                 f"The constraint {location.name} is left over from a move.",
-                why="It decides where the resource runs for up to an hour after that move began.",
+                why="It decides where the resource runs until it expires.",
                 remedies=(removal_remedy(f"remove {location.name}", view.state, location),),
                 basis=SEEN,
             )
