@@ -43,7 +43,7 @@ class BugLog:
         """Record an exception of the block instead of raising it."""
         try:
             yield
-        except Exception as error:
+        except Exception as error:  # any bug must leave the monitoring running
             self.record(work, error)
 
     async def keep_running(self, work: str, run: Callable[[], Awaitable[None]]) -> None:

@@ -11,11 +11,10 @@ from typing import Final
 
 from corotui.classes import dataclass
 from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORY
+from corotui.stack.power.calls import CIBSECRET_DIRECTORY
 
 PACEMAKER_KEY: Final = "/etc/pacemaker/authkey"
 CIB_DIRECTORY: Final = "/var/lib/pacemaker/cib"
-CIBSECRET_DIRECTORY: Final = "/var/lib/pacemaker/lrm/secrets"
-"""cibsecret(8) keeps the value of a parameter in RESOURCE/PARAMETER below this directory."""
 DEVICE_DATABASE: Final = "/etc/corosync/qdevice/net/nssdb"
 """The quorum device's database of certificates and keys (corosync-qdevice-net-certutil(8), 3.0.3)."""
 PCS_HOSTS: Final = "/var/lib/pcsd/known-hosts"

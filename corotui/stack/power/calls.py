@@ -16,6 +16,8 @@ from corotui.stack.pacemaker.values import is_true, parse_seconds
 from corotui.stack.power.devices import DeviceSettings
 from corotui.stack.power.metadata import AgentMetadata
 
+CIBSECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"
+"""cibsecret(8) keeps the value of a parameter in RESOURCE/PARAMETER below this directory."""
 READ_ONLY_ACTIONS = frozenset({"status", "monitor", "list", "list-status"})
 """The only actions that are ever sent to a device."""
 

@@ -26,14 +26,13 @@ from corotui.ssh.remote_script import (
     text_seen,
 )
 from corotui.ssh.shell import Shell
-from corotui.stack.power.calls import READ_ONLY_ACTIONS, AgentCall
+from corotui.stack.power.calls import CIBSECRET_DIRECTORY, READ_ONLY_ACTIONS, AgentCall
 from corotui.stack.power.metadata import AGENT_DIRECTORY, is_agent_name
 from corotui.stack.power.ping import PingResult, read_ping
 
 _SCRIPT = FramedScript(
     read_script("corotui.stack.power", "call.sh"), name="fence-query", checks_basics=False, limit=4 << 20
 )
-_SECRET_DIRECTORY = "/var/lib/pacemaker/lrm/secrets"  # noqa: S105 - a path
 _EXAMINATION_SECONDS = 60
 _HOST = regex(r"[A-Za-z0-9:][\w.:%-]{0,254}", re.ASCII)
 _MAX_QUOTE = 160
@@ -112,7 +111,7 @@ def _variables(call: AgentCall) -> dict[str, str]:
         "input": _input_lines(passed),
         "verbose": _input_lines(verbosity) if call.action == "status" else "",
         "stored": " ".join(stored),
-        "secret_directory": f"{_SECRET_DIRECTORY}/{call.device}",
+        "secret_directory": f"{CIBSECRET_DIRECTORY}/{call.device}",
         "scripts": "".join(f"{script}\n" for script in call.secret_scripts),
         "seconds": str(call.seconds),
         "host": call.host if _HOST.fullmatch(call.host) else "",

@@ -14,7 +14,6 @@ from corotui.changes.config.inventory import (
     query_inventory,
 )
 from corotui.changes.config.node_secrets import (
-    CIBSECRET_DIRECTORY,
     CIBSECRET_VALUES,
     DEVICE_CERTIFICATES,
     DEVICE_DATABASE,
@@ -31,6 +30,7 @@ from corotui.engine.nodes.new_nodes import NO_ADDITIONS, Additions, CopiedFile, 
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.setup.prerequisites.packages import install_command_to_type
 from corotui.ssh.fanout import Shells, on_nodes
+from corotui.stack.power.calls import CIBSECRET_DIRECTORY
 
 
 async def query_additions(shells: Shells, inputs: PlanInputs) -> Additions:
