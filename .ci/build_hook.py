@@ -3,8 +3,6 @@
 pip, pipx and the Debian package install `share` where man and the shells find it.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

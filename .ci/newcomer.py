@@ -4,8 +4,6 @@ Run this script as root, with the Python of `.venv`. The clone has HEAD and the 
 The system lives in private namespaces and in memory, so nothing is left of it, even after SIGKILL.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import os

@@ -4,8 +4,6 @@ The node scripts are the `.sh` files and each `RemoteScript` or `FramedScript` t
 assembled at run time are not checked.
 """
 
-from __future__ import annotations
-
 import pkgutil
 import subprocess
 import sys

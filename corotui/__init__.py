@@ -7,9 +7,9 @@ _BUILD = "$Format:+%ct.g%h$"  # commit time and hash; set by git archive or .ci/
 if not _BUILD.startswith("$"):
     __version__ += _BUILD
 
-if sys.version_info < (3, 11):  # noqa: UP036 - older versions exit here, so the code above must run on them
+if sys.version_info < (3, 15):  # noqa: UP036 - older versions exit here, so the code above must run on them
     sys.stderr.write(
-        "corotui requires Python 3.11 or newer, but this is Python " + sys.version.split()[0] + ". Use a newer "
-        "interpreter (such as python3.11), or let uv install one with `uv tool install --python 3.15 FOLDER`.\n"
+        "corotui requires Python 3.15, but this is Python " + sys.version.split()[0] + "; install uv "
+        "(https://docs.astral.sh/uv/), and run `uv python install --default 3.15` to get it.\n"
     )
     sys.exit(4)

@@ -1,11 +1,20 @@
 """Entry point of `python3 -m corotui`. In a fresh clone, it installs the dependencies first."""
 
-from __future__ import annotations
-
 import os
 import sys
+lazy import ctypes
+lazy import gc
+lazy import resource
+lazy import warnings
+lazy from contextlib import suppress
+lazy from importlib.util import find_spec
 
 from corotui import __version__
+lazy from corotui.bootstrap import run_in_venv
+lazy from corotui.cli.completion import print_candidates
+lazy from corotui.cli.main import main as command_line
+lazy from corotui.cli.main import report_lost_output
+lazy from corotui.memory import share_one_heap
 
 _PR_SET_DUMPABLE = 4  # prctl(2)
 _GC_THRESHOLD = 150_000
@@ -24,19 +33,9 @@ def main() -> int:
             sys.stdout.flush()
             return 0
         if sys.argv[1:2] == ["__complete"]:  # the shell runs this on every Tab key press
-            from corotui.cli.completion import print_candidates
-
             return print_candidates(sys.argv[2:])
     except OSError as error:
-        from corotui.cli.main import report_lost_output
-
         return report_lost_output(error)
-    import gc
-    import warnings
-    from importlib.util import find_spec
-
-    from corotui.memory import share_one_heap
-
     forbid_core_dumps()
     share_one_heap()
     gc.set_threshold(_GC_THRESHOLD)
@@ -46,11 +45,7 @@ def main() -> int:
     if sys.platform == "linux":
         libraries.append("netifaces")
     if any(find_spec(name) is None for name in libraries):
-        from corotui.bootstrap import run_in_venv
-
         run_in_venv("corotui", sys.argv[1:])
-    from corotui.cli.main import main as command_line
-
     code = command_line(sys.argv[1:])
     gc.freeze()  # otherwise Python searches all objects for garbage before it exits
     return code
@@ -72,10 +67,6 @@ def forbid_core_dumps() -> None:
 
     The hard limit is unchanged, so child processes can raise their own limit.
     """
-    import ctypes
-    import resource
-    from contextlib import suppress
-
     resource.setrlimit(resource.RLIMIT_CORE, (0, resource.getrlimit(resource.RLIMIT_CORE)[1]))
     # RLIMIT_CORE is ignored if core_pattern is a pipe, but PR_SET_DUMPABLE is not (core(5)). It exists only on Linux.
     with suppress(OSError, AttributeError):

@@ -4,8 +4,6 @@ This module uses only the standard library, because it runs before anything is i
 Python, which the distribution may manage (PEP 668).
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil
@@ -159,7 +157,7 @@ def _install_packages(names: Sequence[str], *, yes: bool) -> None:
         _print_message(f"  {' '.join([*sudo, apt_get_to_type('install', '-y', *names)])}")
         try:
             answer = input("Install them now? [y/N] ")
-        except (EOFError, KeyboardInterrupt):
+        except EOFError, KeyboardInterrupt:
             answer = ""
             _print_message("")
         if answer.strip().lower() not in ("y", "yes"):

@@ -7,8 +7,6 @@ its first use, and the other methods are closures. Type checkers see the standar
 A subclass of a frozen class needs this decorator too, because the standard one does not see that its base is frozen.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Sequence
 from dataclasses import MISSING, FrozenInstanceError, fields
@@ -28,7 +26,11 @@ def _define(
     if cls is None:
         return partial(_define, frozen=frozen, slots=slots, eq=eq, kw_only=kw_only)
     cls.__doc__ = cls.__doc__ or cls.__name__  # the default is derived from the signature of __init__
+    # The standard library looks a quoted type up in the class's module, which would resolve a lazy import.
+    origin = (cls.__module__, cls.__firstlineno__)  # setting the module deletes the line
+    cls.__module__ = __name__
     cls = dataclasses.dataclass(init=False, repr=False, eq=False, slots=slots, kw_only=kw_only)(cls)
+    cls.__module__, cls.__firstlineno__ = origin
     methods: _Methods = {"__init__": _DeferredInit(cls, is_frozen=frozen), "__repr__": _represent}
     if eq:
         methods |= _comparison_methods(cls, is_frozen=frozen)

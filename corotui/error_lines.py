@@ -1,7 +1,5 @@
 """Selects the lines that say why a program has failed. Its last lines often come from a cleanup."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

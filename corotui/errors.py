@@ -19,10 +19,8 @@
 The number is the exit code of the CLI: 0 success, 1 failure, 2 usage error, 3 node unreachable, 4 refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
-from typing import ClassVar, Self, TypeVar
+from typing import ClassVar, Self
 
 from corotui.error_lines import error_summary
 from corotui.strings import with_period
@@ -32,8 +30,6 @@ UNRESPONSIVE_ADVICE = (
     "Try again. If the node still does not respond, check its power and network, and that sshd is running."
 )
 """The advice shown when a node stops responding because the connection broke or the node failed."""
-
-E = TypeVar("E", bound=BaseException)
 
 
 class CorotuiError(Exception):
@@ -258,7 +254,7 @@ class UntrustedFileError(RefusedError):
     """Another user could modify or replace a file, so corotui does not read or write it."""
 
 
-def leaves(group: BaseExceptionGroup[E]) -> Iterator[E]:
+def leaves[E: BaseException](group: BaseExceptionGroup[E]) -> Iterator[E]:
     """Yield the exceptions in an exception group and its nested groups, in order."""
     for error in group.exceptions:
         if isinstance(error, BaseExceptionGroup):

@@ -3,8 +3,6 @@
 A topic is what `corotui man` accepts: a page such as "no-quorum", or a section such as "no-quorum/split-brain".
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,25 +1,22 @@
 """Limits the memory of a process that runs for days, such as the console, `watch` or the exporter."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
+lazy import ctypes
 
-_P = ParamSpec("_P")
-_R = TypeVar("_R")
 _MAX_LINES = 8192  # more than one diagnosis reads, so that the next one finds all of them
 _M_ARENA_MAX = -8  # from glibc's malloc.h
 _clear_caches: list[Callable[[], None]] = []
 
 
-def line_cache(function: Callable[_P, _R]) -> Callable[_P, _R]:
+def line_cache[**P, R](function: Callable[P, R]) -> Callable[P, R]:
     """Cache a function of a log line or a screen line until `release_memory`. Such lines soon stop recurring."""
     cached = lru_cache(_MAX_LINES)(function)
     _clear_caches.append(cached.cache_clear)
-    return cast("Callable[_P, _R]", cached)
+    return cast("Callable[P, R]", cached)
 
 
 def release_memory() -> None:
@@ -40,7 +37,5 @@ def share_one_heap() -> None:
 
 def _call_glibc(name: str, *arguments: int) -> None:
     """Do nothing with another C library."""
-    import ctypes
-
     with suppress(OSError, AttributeError):
         getattr(ctypes.CDLL(None), name)(*arguments)

@@ -1,7 +1,5 @@
 """Regular expressions that are compiled on their first use. A command uses few of those that it imports."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

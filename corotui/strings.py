@@ -1,14 +1,9 @@
 """Operations on text and bytes that the standard library lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TypeVar
-
-_Text = TypeVar("_Text", str, bytes)
 
 
-def common_prefix(texts: Sequence[_Text]) -> _Text:
+def common_prefix[S: (str, bytes), Text: (str, bytes)](texts: Sequence[S]) -> S:
     """Return the longest beginning that all texts share. There must be at least one text.
 
     Python 3.15 deprecates `os.path.commonprefix`, and has no replacement for text that is not a path.

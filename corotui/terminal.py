@@ -1,7 +1,5 @@
 """The operator's terminal and the programs that share it, for a process that has to end."""
 
-from __future__ import annotations
-
 import os
 import signal
 import termios

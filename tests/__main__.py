@@ -4,8 +4,6 @@ Without a selection, the quick tests run. `tests/support/selection.py` defines t
 installs Debian packages without a prompt, and --install runs no test.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Configuration shared by all tests."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os
@@ -18,7 +16,6 @@ from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import restore_dependencies
 from tests.support.isolation import quick_path
 from tests.support.run_record import file_of, read_durations
-from tests.support.safe_parsing import parse_without_garbage_collection
 from tests.support.selection import group_of, selected_groups
 
 # A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
@@ -34,7 +31,6 @@ atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
 hosts.CONF_PATH = "/nonexistent/corosync.conf"
 
 keep_compiled_code()
-parse_without_garbage_collection()
 # Textual creates seven caches per rendered line. By default, garbage collection takes a third of a console test.
 gc.set_threshold(100_000)
 

@@ -7,8 +7,6 @@ Starts three nodes with Pacemaker, blocks a node's firewall, waits for the cause
 a service, and the new log lines show that job. It has the same requirements as `corotui practice`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -15,8 +15,6 @@ blocks a firewall under the overview, and then breaks nft. The part "check" lets
 The cluster list shows example data.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """Tests for creating the virtual environment in a fresh clone. Nothing is really installed."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

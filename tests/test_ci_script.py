@@ -1,7 +1,5 @@
 """`.ci/run` runs the linters first, and retries only the failed tests that boot nodes."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import shutil

@@ -1,7 +1,5 @@
 """corotui's `dataclass` and `regex` behave like those of the standard library."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import inspect

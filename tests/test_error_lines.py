@@ -1,7 +1,5 @@
 """The lines that are quoted from a program that has failed."""
 
-from __future__ import annotations
-
 from corotui.error_lines import OutputEnds, error_summary
 from corotui.errors import CommandError
 

@@ -1,7 +1,5 @@
 """Formatting of errors."""
 
-from __future__ import annotations
-
 from corotui.errors import CommandError, FileError, NodeUnreachableError, WorkError, leaves
 
 

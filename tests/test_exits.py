@@ -1,7 +1,5 @@
 """Only a few modules write to the terminal, and they escape control characters."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

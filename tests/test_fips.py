@@ -1,7 +1,5 @@
 """corotui uses only the hash functions that work on a machine in FIPS mode, and no cipher of its own."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """The two tiers of tests, and the resumption of --all. Each test runs pytest on a small project."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

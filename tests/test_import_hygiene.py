@@ -1,7 +1,6 @@
 """Tests, in fresh interpreters, that commands and the first screen import only what they use."""
 
-from __future__ import annotations
-
+import re
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -161,3 +160,21 @@ def test_version_is_printed_without_importing_other_modules() -> None:
     loaded = modules_after("import sys\nfrom corotui.__main__ import main\nsys.argv = ['corotui', '--version']\nmain()")
     assert {name for name in loaded if name.startswith("corotui")} == {"corotui", "corotui.__main__"}
     assert loaded & {"argparse", "ctypes", "logging"} == set()
+
+
+def test_no_module_is_left_to_load_once_a_change_is_verified() -> None:
+    code = """
+import asyncio, types
+import corotui.cli.main, corotui.cli.commands.rollout
+from corotui.engine.approve.approval import verify
+asyncio.run(verify(types.SimpleNamespace(prompted=False), None))
+"""
+    loaded = modules_after(code)
+    missing = set()
+    for name in loaded - {"corotui.cli.console"}:
+        source = CHECKOUT / f"{name.replace('.', '/')}.py"
+        if source.exists():
+            missing |= set(re.findall(r"^lazy from (corotui\S*)", source.read_text(), re.MULTILINE)) - loaded
+    assert missing == set()
+    assert "corotui.workflow.recovery" in loaded
+    assert "textual" not in loaded

@@ -1,7 +1,5 @@
 """Tests that the pages for developers match the source tree."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The pinned libraries fit pyproject.toml, and every supported platform installs corotui without a compiler."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

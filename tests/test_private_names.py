@@ -4,8 +4,6 @@ If a library renames a private method, corotui's override is no longer called, a
 that each name in PRIVATE_NAMES still exists, and that the source uses no private name that is missing from it.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import gc
@@ -49,7 +47,6 @@ ARGPARSE_NAMES = {
     "_fill_text",
     "_get_option_tuples",
     "_get_values",
-    "_negative_number_matcher",
     "_optionals",
     "_positionals",
     "_print_message",

@@ -1,7 +1,5 @@
 """Tests for the start of corotui.pyz. The archive has the real entry point, and stubs for corotui and its libraries."""
 
-from __future__ import annotations
-
 import ast
 import json
 import os

@@ -1,7 +1,5 @@
 """Structural rules for the package and its tests that ruff and mypy do not check."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path
@@ -37,7 +35,7 @@ def test_modules_share_code_only_through_the_support_package() -> None:
 def test_package_has_no_import_cycles() -> None:
     graph = imports(SOURCE)
     assert "corotui.errors" in graph["corotui.directory.directory"]
-    assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # a type-only or function-level import
+    assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # a lazy import
     assert cycles(graph) == []
     assert cycles({"a": {"b"}, "b": {"c"}, "c": {"b", "d"}, "d": set()}) == [["b", "c"]]
 

@@ -1,7 +1,5 @@
 """Tests for the wheel and for version numbers."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shutil
@@ -53,7 +51,7 @@ def test_wheel_is_complete(tmp_path: Path) -> None:
         "zsh/site-functions/_corotui",
         "fish/vendor_completions.d/corotui.fish",
     }
-    assert metadata["Requires-Python"] == ">=3.11"
+    assert metadata["Requires-Python"] == ">=3.15"
 
 
 def test_changelog_versions_are_unique_and_descending() -> None:
@@ -83,8 +81,8 @@ def test_old_python_exits_and_prints_required_version(
     source = Path(corotui.__file__).read_text(encoding="utf-8")
     ast.parse(source, feature_version=(3, 7))
     assert not any(isinstance(node, ast.JoinedStr) for node in ast.walk(ast.parse(source))), "f-strings need 3.6"
-    monkeypatch.setattr(sys, "version_info", (3, 9, 2))
+    monkeypatch.setattr(sys, "version_info", (3, 14, 2))
     with pytest.raises(SystemExit) as ended:
         exec(compile(source, "corotui", "exec"), {})
     assert ended.value.code == 4
-    assert "3.11" in capsys.readouterr().err
+    assert "uv python install --default 3.15" in capsys.readouterr().err

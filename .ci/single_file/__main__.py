@@ -31,7 +31,7 @@ def glibc_version():
     """Return the version of glibc, or "" if the system has another C library."""
     try:
         return (os.confstr(_CS_GNU_LIBC_VERSION) or "").partition(" ")[2]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

@@ -4,8 +4,6 @@ argparse accepts each unambiguous beginning of a flag. `tests/released/test_flag
 flag needs.
 """
 
-from __future__ import annotations
-
 _NEW_KEYS = "--accept-new-host-keys"
 _DIRECTORY = {"--d": "--directory"}
 _PRACTICE = {"--b": "--bare", "--no": "--nodes", "--p": "--password-sudo"}

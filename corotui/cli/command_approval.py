@@ -1,7 +1,5 @@
 """Shows the commands of cluster.toml, and prompts for their approval."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cli.output import Output

@@ -3,8 +3,6 @@
 The shell scripts next to this module call `corotui __complete WORD…`. The last word is the one under the cursor.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterator, Sequence
@@ -15,6 +13,10 @@ from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import CURSOR, CursorReached, Parser, is_cluster, subcommands
 from corotui.cluster.model import name_fault
 from corotui.errors import FileError, UsageError
+lazy from corotui.conf import options
+lazy from corotui.directory.files import read_toml
+lazy from corotui.practice.faults import FAULTS
+lazy from corotui.stack.messages.glossary import load_finding_codes, load_glossary
 
 Candidate = tuple[str, str]
 """A shell completion and its description. The values ":file" and ":directory" make the shell complete paths itself."""
@@ -95,13 +97,11 @@ def _values(argument: argparse.Action, directory: str) -> list[Candidate]:
 
 def _nodes(directory: str) -> list[Candidate]:
     """Return the nodes in cluster.toml. The file is untrusted, so names that are unsafe in a shell are omitted."""
-    from corotui.directory.files import read_toml
-
     try:
         document = read_toml(Path(directory).expanduser() / "cluster.toml", check_owner=False) or {}
         tables = document["node"]
         names = [(str(table["name"]), str(table.get("host", ""))) for table in tables]
-    except (FileError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except FileError, ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return []
     return [(name, host if host.isprintable() else "") for name, host in names if not name_fault(name)]
 
@@ -116,16 +116,10 @@ def _values_of(kind: str, directory: str) -> list[Candidate]:
         case "NODE" | "OLD":
             return _nodes(directory)
         case "KEY":
-            from corotui.conf import options
-
             return [(option.key, option.doc) for option in options.all_options()]
         case "FAULT":
-            from corotui.practice.faults import FAULTS
-
             return [(fault.name, fault.title) for fault in FAULTS]
         case "CODE" | "WORD":
-            from corotui.stack.messages.glossary import load_finding_codes, load_glossary
-
             known = load_finding_codes() if kind == "CODE" else load_glossary()
             return [(word, meaning) for word, meaning in known.items() if " " not in word]
     return []

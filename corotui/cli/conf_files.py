@@ -1,7 +1,5 @@
 """What the subcommands of `corotui conf` share: reading their arguments, and printing changes."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Sequence

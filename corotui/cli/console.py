@@ -1,7 +1,5 @@
 """`corotui [DIR|HOST]`: opens the console on a cluster, or on the list of clusters."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os
@@ -21,6 +19,10 @@ from corotui.directory.hosts import is_cluster_node, is_destination
 from corotui.directory.known_clusters import clusters_named, describe_missing, known_clusters, remember_cluster
 from corotui.errors import UsageError
 from corotui.manual import search_manual
+lazy from corotui.cli.host import discover_cluster, find_seed, host_target, reject_login_options
+lazy from corotui.console.app import run, run_unsaved
+lazy from corotui.console.clusters import run_list
+lazy from corotui.practice.instances import cluster_name_for_directory
 
 
 def open_console(args: argparse.Namespace, out: Output) -> int:
@@ -40,19 +42,13 @@ def open_console(args: argparse.Namespace, out: Output) -> int:
     if seed is not None:
         return asyncio.run(_open_host(seed, args, out, style))
     if args.sudo or args.key:
-        from corotui.cli.host import reject_login_options
-
         reject_login_options(args)
     if args.directory is None:
         return _open_list(style)
-    from corotui.console.app import run
-
     opened = Directory.open(args.directory)
     remember_cluster(opened.path)
     opened.read_cluster()
     if args.tour:
-        from corotui.practice.instances import cluster_name_for_directory
-
         cluster_name_for_directory(args.directory)  # only practice clusters pass, because the tour injects faults
     return run(args.directory, tour=args.tour, accept_new_host_keys=args.accept_new_host_keys, **style)
 
@@ -71,8 +67,6 @@ def _find_cluster(args: argparse.Namespace) -> Node | None:
     elif len(named := clusters_named(word)) == 1:
         args.directory = str(named[0])
         return None
-    from corotui.cli.host import find_seed  # imported late, because a directory opens sooner without it
-
     seed = asyncio.run(find_seed(args))
     if seed is None:
         raise unknown_word(word)
@@ -103,9 +97,6 @@ def unknown_word(word: str, ssh_failure: str = "") -> UsageError:
 
 async def _open_host(seed: Node, args: argparse.Namespace, out: Output, style: Mapping[str, bool]) -> int:
     """Discover the cluster before the screen opens, so that a failed login ends with its message and exit code."""
-    from corotui.cli.host import discover_cluster, host_target
-    from corotui.console.app import run_unsaved
-
     args.verbose = False
     is_like_command = bool(get_close_matches(args.directory or "", COMMANDS, 1, cutoff=0.75))
     not_a_host = partial(unknown_word, args.directory)
@@ -116,8 +107,6 @@ async def _open_host(seed: Node, args: argparse.Namespace, out: Output, style: M
 
 
 def _open_list(style: Mapping[str, bool]) -> int:
-    from corotui.console.clusters import run_list
-
     code, practice = run_list(Path.cwd(), **style)
     if practice:
         exec_corotui(*practice)

@@ -1,13 +1,10 @@
 """Prints the diagnosis of `corotui doctor`, for both nodes and files."""
 
-from __future__ import annotations
-
 import math
 import shutil
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from corotui.cli import exit_codes
 from corotui.cli.doctor_options import NEXT
@@ -35,10 +32,8 @@ from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.health import Health, HealthState, describe_problems
 from corotui.monitor.pacemaker_checks.codes import DISABLED, PACEMAKER_UNKNOWN
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.log_context.result import LogExcerpt
-    from corotui.stack.logs.unread_lines import UnreadLines
+lazy from corotui.diagnosis.log_context.result import LogExcerpt
+lazy from corotui.stack.logs.unread_lines import UnreadLines
 
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."

@@ -1,7 +1,5 @@
 """Plans and runs the fix that `corotui doctor --fix` selects."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Sequence

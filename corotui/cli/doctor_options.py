@@ -1,7 +1,5 @@
 """The options of `corotui doctor` that cannot be combined."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.errors import UsageError

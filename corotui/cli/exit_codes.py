@@ -1,7 +1,5 @@
 """Exit codes of the command line. They must match `exit_code` of the classes in `corotui.errors`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 DONE: Final = 0

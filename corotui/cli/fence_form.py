@@ -1,7 +1,5 @@
 """Fills the form of a fence agent from arguments, files and prompts."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

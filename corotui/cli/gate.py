@@ -3,12 +3,9 @@
 If the plan has become out of date, the operator is prompted again with a new plan.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
-from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.cli import exit_codes
@@ -22,7 +19,6 @@ from corotui.cli.terminal_input import discard_typed_input, prompt_text
 from corotui.engine.approve.approval import (
     Approved,
     ChangePlan,
-    P,
     all_overrides,
     approve,
     is_dangerous,
@@ -44,7 +40,7 @@ _DECLINED = "The plan was not approved."
 
 
 @dataclass(frozen=True)
-class Change(Generic[P]):
+class Change[P: ChangePlan]:
     """A planned change to the cluster, which a command has printed and which is awaiting approval."""
 
     plan: P
@@ -81,7 +77,7 @@ class Gate:
         is_unattended = self._args.yes or self._out.json or vars(self._args).get("dry_run", False)
         return not is_unattended and has_terminal()
 
-    async def run(self, prepare: Callable[[], Awaitable[Change[P]]]) -> Outcome:
+    async def run[P: ChangePlan](self, prepare: Callable[[], Awaitable[Change[P]]]) -> Outcome:
         """Plan a change with `prepare`, have it approved, and run it.
 
         If the plan is out of date when it is approved, start again with a new plan; without a prompt, raise
@@ -105,7 +101,7 @@ class Gate:
                 self.workflow.members.drop_proposal()
                 self.workflow.local.refresh()
 
-    async def _approve(self, change: Change[P]) -> Approved[P]:
+    async def _approve[P: ChangePlan](self, change: Change[P]) -> Approved[P]:
         plan = change.plan
         overrides = overrides_from(self._args) | change.inherited
         raise_refusals(plan, all_overrides(plan))  # report final refusals before any prompt

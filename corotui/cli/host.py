@@ -1,14 +1,11 @@
 """Lets the read-only commands and the console take a host, or the local cluster, in place of a cluster directory."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from corotui.cli.output import Output, has_terminal
 from corotui.cli.prompts import TerminalPrompter, confirm
@@ -37,9 +34,9 @@ from corotui.directory.known_clusters import (
 from corotui.errors import CorotuiError, FileError, NodeUnreachableError, RefusedError, UsageError
 from corotui.ssh.reachability import SshRoute, find_route, has_known_key, has_own_settings
 from corotui.workflow.workflow import Workflow
-
-if TYPE_CHECKING:
-    from corotui.workflow.unsaved import UnsavedWorkflow
+lazy from corotui.cli.node_arguments import with_login
+lazy from corotui.workflow.discovery import with_local
+lazy from corotui.workflow.unsaved import UnsavedWorkflow
 
 NotAHost = Callable[[str], UsageError]
 """Returns the error for an argument that is probably mistyped. It receives the reason why SSH failed, or ""."""
@@ -56,10 +53,6 @@ async def find_seed(args: argparse.Namespace) -> Node | None:
         return None
     if word is not None and not is_destination(word) and not await _is_host_name(word, args):
         return None
-    # A command with a directory starts sooner without the modules of the discovery.
-    from corotui.cli.node_arguments import with_login
-    from corotui.workflow.discovery import with_local
-
     if word is None:
         return with_login(Node(LOCALHOST, LOCALHOST, local=True), sudo=args.sudo, key=args.key)
     return await with_local(with_login(parse_destination(word).node, sudo=args.sudo, key=args.key))
@@ -101,8 +94,6 @@ async def discover_cluster(
     With a DNS wildcard or a jump host for all hosts, every mistyped word leads somewhere. If such a word then cannot
     be connected to, the error of `not_a_host` is raised.
     """
-    from corotui.workflow.unsaved import UnsavedWorkflow
-
     workflow = UnsavedWorkflow(seed, prompter=TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys))
     try:
         out.show_status(f"  querying {seed.name} ...")
@@ -180,8 +171,6 @@ async def offer_to_save(workflow: Workflow, args: argparse.Namespace, out: Outpu
 
     --yes does not answer this prompt, because a script that is run again would create another directory each time.
     """
-    from corotui.workflow.unsaved import UnsavedWorkflow
-
     if not isinstance(workflow, UnsavedWorkflow) or workflow.directory.is_saved:
         return
     what = "A change needs a cluster directory, which holds the journal for a rollback."

@@ -1,11 +1,8 @@
 """What `corotui why` does for both nodes and files: read the question, and print the answer."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from corotui.cli import exit_codes
 from corotui.cli.incident_text import full_answer, short_answer
@@ -21,9 +18,7 @@ from corotui.diagnosis.incidents.selection_json import selection_document
 from corotui.diagnosis.incidents.selection_text import saved_lead_text
 from corotui.errors import UsageError
 from corotui.stack.logs.past_times import parse_period
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.log_context.result import LogExcerpt
+lazy from corotui.diagnosis.log_context.result import LogExcerpt
 
 _MAX_REPLAYED = 3
 

@@ -1,7 +1,5 @@
 """The lines that `corotui why` prints: an answer that fits one screen, and the full one of -v."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import textwrap

@@ -1,7 +1,5 @@
 """The entry point: dispatches to a command or the console, and turns errors into messages and exit codes."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Iterator, Sequence
@@ -12,6 +10,9 @@ from corotui.cli import exit_codes
 from corotui.cli.definitions import COMMANDS, console_parser, help_parser
 from corotui.cli.output import Output, OutputError
 from corotui.errors import CorotuiError, UsageError, leaves
+lazy from corotui.cli.console import open_console, reject_extra_words
+lazy from corotui.cli.misplaced_host import reject_host
+lazy from corotui.directory.defect_file import save_traceback, traceback_text
 
 _GENERAL_OPTIONS = (
     "-v",
@@ -113,8 +114,6 @@ def _run(arguments: Sequence[str], out: Output) -> int:
         help_parser().print_help()
         return exit_codes.DONE
     args, unknown = console_parser().parse_known_args(arguments)
-    from corotui.cli.console import open_console, reject_extra_words
-
     if unknown:
         reject_extra_words(args.directory, unknown)
         console_parser().parse_args(arguments)
@@ -126,8 +125,6 @@ def _run_command(arguments: Sequence[str], out: Output) -> int:
     try:
         args = command.parser().parse_words(arguments[1:])
     except UsageError:
-        from corotui.cli.misplaced_host import reject_host
-
         reject_host(command, arguments[1:])
         raise
     out.json, out.quiet = "json" in args, "quiet" in args
@@ -156,8 +153,6 @@ def print_uncaught(out: Output) -> Iterator[None]:
 
 def report_internal_error(error: BaseException, out: Output) -> str:
     """Save the traceback to a file, print a message that refers to the file, and return the message."""
-    from corotui.directory.defect_file import save_traceback, traceback_text  # `--help` loads only what it needs
-
     path = save_traceback(error)
     if path is None:
         out.info_block(traceback_text(error))

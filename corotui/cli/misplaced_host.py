@@ -1,7 +1,5 @@
 """The error for a host in place of a cluster directory, for commands that need a directory."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cli.definitions.arguments import add_login_options

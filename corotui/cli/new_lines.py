@@ -1,16 +1,12 @@
 """Prints the new log lines below the answer of `doctor` or `why`."""
 
-from __future__ import annotations
-
 import shutil
 import sys
-from typing import TYPE_CHECKING
 
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
-
-if TYPE_CHECKING:  # most answers have no new lines
-    from corotui.diagnosis.log_context.result import LogExcerpt
+lazy from corotui.diagnosis.log_context import text
+lazy from corotui.diagnosis.log_context.result import LogExcerpt
 
 _SHORT = 4  # lines without -v
 
@@ -24,8 +20,6 @@ def reported_lines(excerpt: LogExcerpt | None) -> list[str]:
     """Return the text for an incident's report."""
     if excerpt is None:
         return []
-    from corotui.diagnosis.log_context import text
-
     kept = text.for_report(excerpt)
     return [] if kept is None else text.describe_in_full(kept)
 
@@ -34,8 +28,6 @@ def new_lines_text(excerpt: LogExcerpt | None, out: Output, quoted: str) -> list
     """Return the lines to print. `quoted` is the text of the answer, whose errors are not repeated."""
     if excerpt is None:
         return []
-    from corotui.diagnosis.log_context import text
-
     shown = excerpt if out.verbose else text.first_few(excerpt, _SHORT, quoted)
     omissions: list[str] = list(map(Prose, text.describe_omissions(excerpt.omissions)))
     if not shown.lines:

@@ -1,7 +1,5 @@
 """The nodes that a command line lists, as arguments or through --inventory."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Explanations of corosync.conf options and diagnostic codes, for `explain` and `conf explain`."""
 
-from __future__ import annotations
-
 from corotui.cli.output import Output
 from corotui.conf import options
 from corotui.conf.codes import CODES, REASONS

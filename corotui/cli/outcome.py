@@ -1,7 +1,5 @@
 """Prints how a change has ended, and derives the exit code from that."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -6,8 +6,6 @@ No other module in cli/ prints. Text arrives here unmodified from nodes, mirrors
 redacts secrets and escapes control characters (`corotui.cluster.text`).
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os
@@ -298,7 +296,7 @@ def can_encode(text: str, encoding: str | None) -> bool:
     """True if the encoding can represent the text. If `encoding` is None, ASCII is assumed."""
     try:
         text.encode(encoding or "ascii")
-    except (UnicodeEncodeError, LookupError):
+    except UnicodeEncodeError, LookupError:
         return False
     return True
 

@@ -1,10 +1,7 @@
 """The argument parser. Its messages go through Output, like all other messages."""
 
-from __future__ import annotations
-
 import argparse
 import os
-import re
 import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any, NoReturn
@@ -12,6 +9,7 @@ from typing import Any, NoReturn
 from corotui.classes import dataclass
 from corotui.cli.output import Output
 from corotui.errors import UsageError
+lazy from corotui.cli.abbreviations import released_meaning
 
 CURSOR = "\0"
 """Placeholder for the word that a shell wants to complete."""
@@ -67,9 +65,7 @@ class Parser(argparse.ArgumentParser):
 
     def __init__(self, *, help_text: Help | None = None, **options: Any) -> None:  # Any: passed to ArgumentParser
         super().__init__(formatter_class=_HelpFormatter, **options)
-        self.color = False  # Python 3.14 colours the help, but Output shows escape sequences as text
-        # As in Python 3.14, so that "--zone -05:00" and "--since -1d" have a value.
-        self._negative_number_matcher = re.compile(r"-\.?[0-9]")
+        self.color = False  # argparse colours the help, but Output shows escape sequences as text
         self.help_text = help_text
         self._subcommands: argparse._SubParsersAction[Parser] | None = None
         self._positionals.title = "Arguments"
@@ -121,8 +117,6 @@ class Parser(argparse.ArgumentParser):
         matches = super()._get_option_tuples(option_string)
         if len(matches) < 2:
             return matches
-        from corotui.cli.abbreviations import released_meaning
-
         flag = released_meaning(self.prog, option_string.partition("=")[0])
         return [match for match in matches if match[1] == flag] or matches
 

@@ -1,7 +1,5 @@
 """Prints plans as text and as JSON."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Sentences for people, which a terminal would otherwise break in the middle of a word."""
 
-from __future__ import annotations
-
 from corotui.cluster.text import display_width
 from corotui.patterns import regex
 

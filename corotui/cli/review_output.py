@@ -1,7 +1,5 @@
 """The output of `corotui review`."""
 
-from __future__ import annotations
-
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.console.render.review import describe_acknowledged, render_outcomes

@@ -1,7 +1,5 @@
 """Prints the state of a cluster, and derives the exit code from it."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from dataclasses import replace

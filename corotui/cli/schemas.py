@@ -1,7 +1,5 @@
 """The JSON Schemas of `--json` output: those written in schemas.json, and those derived from dataclasses."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Workflow support for commands: open a workflow, report its steps, stop it on a signal and print its outcome."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import signal

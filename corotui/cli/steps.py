@@ -1,7 +1,5 @@
 """Prints the progress of a command: its steps, its nodes and its waits."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Prompts that read the terminal without blocking the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

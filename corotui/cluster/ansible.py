@@ -3,8 +3,6 @@
 Inventories often contain passwords. Only the connection variables are read, and no message quotes another value.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

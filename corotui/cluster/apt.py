@@ -1,7 +1,5 @@
 """The environment of every call of apt or dpkg that installs, upgrades or removes a package."""
 
-from __future__ import annotations
-
 from corotui.cluster.commands import command
 
 _NO_RESTARTS = "NEEDRESTART_SUSPEND=1"

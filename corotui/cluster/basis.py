@@ -1,7 +1,5 @@
 """What a finding rests on, and therefore whether it is certain. The doctor's README has the rules."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

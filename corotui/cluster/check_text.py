@@ -1,7 +1,5 @@
 """The value of a service's `check` in cluster.toml: a URL or a shell command."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from corotui.cluster.redaction import password_spans

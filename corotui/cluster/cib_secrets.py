@@ -1,7 +1,5 @@
 """Finds the passwords in a CIB, so that they are removed from all output."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Iterator
 from functools import lru_cache

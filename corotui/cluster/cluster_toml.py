@@ -1,13 +1,14 @@
 """The cluster.toml parser. Errors are raised as FileError with the file, line and key."""
 
-from __future__ import annotations
-
 import os.path
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path, PurePath
 from typing import Any
+
+lazy import tomlkit
+lazy from tomlkit.items import Table
 
 from corotui.cluster.check_text import check_fault
 from corotui.cluster.commands import operator_command_fault
@@ -276,9 +277,6 @@ def _line_of(where: KeyPath, text: str) -> int:
     tomllib does not report line numbers. This function replaces the value with a marker (or appends the marker to the
     table header), serializes the document with tomlkit, and searches for the marker.
     """
-    import tomlkit  # a valid file does not need it
-    from tomlkit.items import Table
-
     marker = "#here-it-is"
     items: list[tuple[Any, str | int, Any]] = []  # parent table, key and value for each part of `where`
     with suppress(ValueError, KeyError, IndexError, TypeError):

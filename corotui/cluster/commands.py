@@ -1,7 +1,5 @@
 """Shell quoting, and the commands that start and stop corosync."""
 
-from __future__ import annotations
-
 import shlex
 from enum import StrEnum
 from typing import Literal

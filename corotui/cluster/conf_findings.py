@@ -1,7 +1,5 @@
 """Turns a diagnostic of corosync.conf into a finding."""
 
-from __future__ import annotations
-
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding
 from corotui.conf.diagnostic import Diagnostic

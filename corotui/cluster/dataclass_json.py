@@ -5,8 +5,6 @@ Field names become keys, addresses become strings and tuples become lists. Mappi
 tuple of numbers or names is joined with spaces.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
@@ -14,9 +12,8 @@ from enum import StrEnum
 from functools import cache
 from ipaddress import IPv4Address, ip_address, ip_network
 from types import NoneType, UnionType
-from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
-_T = TypeVar("_T")
 _MAX_FLOAT = 1e11  # as a Unix time, still before the year 9999
 _MAX_INTEGER = 1 << 62
 
@@ -37,14 +34,14 @@ def encode(value: object) -> Any:  # Any: JSON
     return str(value)
 
 
-def decode(kind: type[_T], document: object) -> _T:
+def decode[T](kind: type[T], document: object) -> T:
     """Rebuild a dataclass from the output of `encode`.
 
     Missing fields get their defaults, and unknown keys are ignored. Raises ValueError if the document does not match
     the dataclass.
     """
     try:
-        decoded: _T = _decode(kind, document)
+        decoded: T = _decode(kind, document)
     except (TypeError, KeyError, AttributeError, OverflowError) as error:
         raise ValueError(str(error)) from error
     return decoded

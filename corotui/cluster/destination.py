@@ -1,7 +1,5 @@
 """The parser for a single node: [NAME=][USER@]HOST[:PORT], or [NAME=]ssh://[USER@]HOST[:PORT]."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import unquote
 

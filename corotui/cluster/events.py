@@ -1,7 +1,5 @@
 """Progress events of a running operation. The console displays them, and `--json` prints one per line."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable

@@ -5,15 +5,10 @@ is enough. Give each side an `Extent`. The allowance for a delay belongs into th
 with its mechanism: a lost token is logged a token timeout late, so the extent of that loss begins earlier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
-from typing import TypeVar
 
 from corotui.classes import dataclass
-
-Fault = TypeVar("Fault")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +40,7 @@ def belongs_to(evidence: Extent, fault: Extent) -> bool:
     return not evidence.subjects.isdisjoint(fault.subjects)
 
 
-def owner_of(evidence: Extent, faults: Iterable[Fault], extent_of: Callable[[Fault], Extent]) -> Fault | None:
+def owner_of[Fault](evidence: Extent, faults: Iterable[Fault], extent_of: Callable[[Fault], Extent]) -> Fault | None:
     """Return the one fault that gets the evidence. Of those to which it belongs, that is the one that began last."""
     owner = None
     began = -inf

@@ -1,7 +1,5 @@
 """Findings: the results of checks on a node or the cluster, with their evidence and proposed fixes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import field, replace
 from enum import StrEnum

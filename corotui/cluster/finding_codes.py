@@ -1,7 +1,5 @@
 """What each finding code means, and how the doctor treats it. `findings.toml` has one row for each."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterable, Mapping
 from enum import IntEnum, auto

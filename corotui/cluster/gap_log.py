@@ -1,7 +1,5 @@
 """Collects the gaps of all queries that run within a context, so that an answer cannot forget to name one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

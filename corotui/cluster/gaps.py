@@ -1,7 +1,5 @@
 """What corotui could not read on a node, and the line that says so."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

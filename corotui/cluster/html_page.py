@@ -1,7 +1,5 @@
 """The frame and the elements of an HTML report, which runs no scripts and loads nothing."""
 
-from __future__ import annotations
-
 from html import escape
 
 from corotui.cluster.text import outgoing_line

@@ -1,7 +1,5 @@
 """The passwords that this process has read from a CIB. They are kept in memory only, to remove them from all output."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

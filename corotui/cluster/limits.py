@@ -6,8 +6,6 @@ corosync's own limits are in `conf/constants.py`. The limits here are the most t
 of that size, plus a margin. Excess output is dropped and reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

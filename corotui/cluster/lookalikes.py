@@ -3,8 +3,6 @@
 Node and cluster names are ASCII. A word (text between whitespace) is suspicious if it looks like ASCII but is not.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Iterable

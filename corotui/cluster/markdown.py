@@ -1,7 +1,5 @@
 """The blocks of a Markdown document for a ticket. Text from logs and nodes cannot become markup."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -4,16 +4,12 @@ Each string is masked, unless it is a name or a setting. So a new field with ano
 here. The names in the structure are the cluster's own, and are therefore kept in its texts too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
-from typing import Any, TypeVar
+from typing import Any
 
 from corotui.cluster.masking import ADDRESS, TextMask
-
-_T = TypeVar("_T")
 
 _TEXTS = frozenset(
     {
@@ -59,9 +55,9 @@ class ValueMask:
         """Keep the texts of `value` wherever they occur whole. They must contain no value of another program."""
         self._texts.update((text, text) for text, _ in _strings(value, "", ""))
 
-    def apply(self, value: _T) -> _T:
+    def apply[T](self, value: T) -> T:
         """Return a copy without the values. A string is masked as a text, and an object occurs as often as before."""
-        masked: _T = self._masked(value, "", "text")
+        masked: T = self._masked(value, "", "text")
         return masked
 
     def _masked_text(self, text: str) -> str:

@@ -13,8 +13,6 @@ parentheses. Only a name, a system path or an error message is kept there.
 The rules know no application.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 import signal

@@ -5,8 +5,6 @@ value: `'a b' is not a valid name; …`. Valid names, hosts and users never star
 them for options.
 """
 
-from __future__ import annotations
-
 import difflib
 import ipaddress
 import re

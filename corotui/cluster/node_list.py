@@ -4,8 +4,6 @@ guide/node-lists.md lists the forms. Input that could have two meanings is refus
 reported in `NodeList.notes`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

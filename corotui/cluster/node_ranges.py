@@ -1,7 +1,5 @@
 """Expansion of host ranges, in the notations of ClusterShell, pdsh, Ansible, nmap and the shell."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Address, ip_address
 from itertools import product

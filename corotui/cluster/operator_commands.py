@@ -1,7 +1,5 @@
 """The commands that a cluster directory can contain. None of them runs before the user has approved its text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 

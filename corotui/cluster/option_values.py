@@ -1,7 +1,5 @@
 """Values that both an option and a field of the console take. Each error is a clause such as "must be …"."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.cluster.redaction import redact

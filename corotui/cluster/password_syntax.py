@@ -3,8 +3,6 @@
 Each search continues after the value that it has read, so the time is linear in the length of the text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

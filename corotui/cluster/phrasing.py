@@ -1,7 +1,5 @@
 """Formatting of counts, lists and times for messages: "3 nodes", "a, b and c", "1.2 s", "07:12:03"."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final

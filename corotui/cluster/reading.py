@@ -1,7 +1,5 @@
 """What a query yields in place of a value. A union with these types makes mypy demand a decision about each case."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 
 

@@ -8,8 +8,6 @@ A password is recognized by the text around it, so redact a text before you trun
 `last_part` and `one_line` do that. Redacting a text again does not change it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
@@ -42,8 +40,7 @@ _LONG_WORD = regex(
     r"[A-Za-z0-9+/_-]{96,}+={0,2}"
 )
 # A key in hexadecimal, as `xxd -p` and od print it on long lines. No checksum is longer than 64 bytes. The lookbehinds
-# restrict matching to the start of a run of digits, which avoids quadratic time. The group must not be possessive, or
-# Python 3.11.2 (Debian 12) fails to match.
+# restrict matching to the start of a run of digits, which avoids quadratic time.
 _HEX_KEY = regex(
     r"[0-9a-fA-F](?<![0-9a-fA-F]{2})(?<![0-9a-fA-F]{2}[ :][0-9a-fA-F])"
     r"(?:[0-9a-fA-F]{191,}+|[0-9a-fA-F]([ :])(?:[0-9a-fA-F]{2}\1){94,}[0-9a-fA-F]{2})"

@@ -1,7 +1,5 @@
 """Node names with and without their domain."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 

@@ -1,7 +1,5 @@
 """What a finding is about, and its place in a diagnosis. The doctor's `assess/assessment.py` has the method."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, StrEnum, auto
 

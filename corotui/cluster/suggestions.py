@@ -4,8 +4,6 @@ Planners and checks do not know how the operator has named the cluster. They put
 cluster, and the interface completes it. The console shows a key instead, if one of its screens does the same.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import field
@@ -58,7 +56,7 @@ class Target:
     login_options: tuple[str, ...] = ()
     new_directory: str = ""
     """For a host: the directory in which a suggested change first saves the cluster."""
-    screens: Mapping[str, Screen] = field(default_factory=dict, compare=False)
+    screens: Mapping[str, Screen] = field(default=frozendict(), compare=False)
     """In the console: the screen that takes the place of each command."""
 
     def complete(self, text: str) -> str:

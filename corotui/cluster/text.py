@@ -12,8 +12,6 @@ escaped because they are drawn over their neighbour. Names in corosync.conf are 
 needs combining marks.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata

@@ -3,8 +3,6 @@
 `corotui.directory.files.read_toml` reads such a file from disk without exceeding MAX_TOML_SIZE.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 import unicodedata

@@ -1,7 +1,5 @@
 """Collect the diagnostics of corosync.conf: errors that corosync rejects, and problems that it silently accepts."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Sequence

@@ -4,10 +4,7 @@ The daemon stops at the first line that it rejects. This loader continues, and r
 few errors as possible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from corotui.conf import options
@@ -60,7 +57,7 @@ class Cmap:
 
     __slots__ = ("duplicates", "entries", "errors", "node_count")
 
-    def __init__(self, running: Mapping[str, str] = MappingProxyType({})) -> None:
+    def __init__(self, running: Mapping[str, str] = frozendict()) -> None:
         """Create a cmap. `running` holds initial values, as text, from the cmap of a running daemon."""
         self.entries = {key: CmapEntry(value, 0) for key, value in running.items()}
         """The values by full cmap key. If a key is set more than once, the last value is kept."""

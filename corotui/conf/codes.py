@@ -1,7 +1,5 @@
 """The codes of diagnostics, with the texts from codes.toml."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path

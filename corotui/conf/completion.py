@@ -1,7 +1,5 @@
 """The option at a position of corosync.conf, and the words that can be typed there."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from corotui.conf import options

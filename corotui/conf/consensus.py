@@ -1,7 +1,5 @@
 """Keeps totem.consensus consistent with a changed token timeout."""
 
-from __future__ import annotations
-
 from corotui.conf.document import Document
 from corotui.conf.edit import set_key
 from corotui.conf.effects import compute_effects

@@ -1,7 +1,5 @@
 """corosync paths and limits that several packages use."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from corotui.conf.version import Version

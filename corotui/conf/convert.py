@@ -1,7 +1,5 @@
 """Convert a corosync 1.x or 2.x file for corosync 3, and report each change with its reason."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, field, replace
 

@@ -1,7 +1,5 @@
 """Settings that `corosync -t` accepts and that crash the running daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

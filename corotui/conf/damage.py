@@ -4,8 +4,6 @@ File-wide damage is reported as one cause, and its fix replaces the whole text. 
 character per byte (latin-1), so a UTF-8 character appears as its bytes.
 """
 
-from __future__ import annotations
-
 import html
 import quopri
 import re

@@ -1,7 +1,5 @@
 """Diagnostics: a problem at a position in the file, whether corosync rejects it, and how to fix it."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """A parsed corosync.conf, with its lines, sections, nodes and options, and the cmap that corosync builds from it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from functools import cached_property, lru_cache

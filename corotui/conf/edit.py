@@ -3,8 +3,6 @@
 An edit raises UsageError if a section is unclosed or written on one line, or if a value would break its line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass

@@ -3,8 +3,6 @@
 The calculations follow the daemon (exec/totemconfig.c, exec/votequorum.c). Times are in milliseconds.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import asdict

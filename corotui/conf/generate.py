@@ -1,7 +1,5 @@
 """Generate a corosync.conf for a new cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 

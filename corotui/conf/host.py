@@ -1,11 +1,8 @@
 """Facts about a host that affect whether corosync accepts a file: addresses, names, files and users."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import field
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from posixpath import dirname, join, normpath
@@ -48,7 +45,7 @@ class Host:
     """User IDs by name, or None if unknown."""
     groups: Mapping[str, int] | None = None
     """Group IDs by name, or None if unknown."""
-    reverse_dns: Mapping[str, str] = field(default_factory=dict)
+    reverse_dns: Mapping[str, str] = frozendict()
     """The result of a reverse lookup for each address."""
     authkey_known: bool = True
     """True if the size of the host's authkey is known, or the authkey is known to be missing."""

@@ -1,7 +1,5 @@
 """Adds and removes a node in a file of corosync 1.x, which lists the addresses in each `interface` section."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from corotui.conf.document import Document, Section, member_addresses

@@ -3,8 +3,6 @@
 These fixes can remove encryption or a link, so `conf check --fix` does not apply them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The timeouts that vendors require on each cloud. The values and their sources are in platforms.toml."""
 
-from __future__ import annotations
-
 import tomllib
 from functools import cache
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """Recognize a corosync.conf of Proxmox VE, and compare its timers with the watchdog of Proxmox VE's HA manager."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from corotui.classes import dataclass

@@ -4,8 +4,6 @@ They follow `parse_conf` and `verify_conf` in Corosync.pm, and `cluster_config_v
 9.1). If a file breaks them, corosync runs, but pvecm and the web interface fail or rewrite the file incorrectly.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

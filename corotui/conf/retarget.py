@@ -1,7 +1,5 @@
 """Convert a corosync.conf of any release for the release and the nodes of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_network
 

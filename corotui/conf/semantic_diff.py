@@ -1,7 +1,5 @@
 """Compare two configurations by meaning instead of text, and determine how each change can be applied."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The severity of a diagnostic in corosync.conf, or of a finding."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Limits on the size of a corosync.conf. They bound the time and memory that parsing and checking take."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from corotui.conf.constants import MAX_NODES

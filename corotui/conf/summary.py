@@ -1,10 +1,7 @@
 """Summarize what a rollout needs from corosync.conf: the authkey, directories, nodes, cmap values and file mode."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import field
 from functools import lru_cache
 
 from corotui.classes import dataclass
@@ -37,13 +34,13 @@ class ConfSummary:
 
     `corosync -t` needs them too, because it opens the log files.
     """
-    node_names: Mapping[int, str] = field(default_factory=dict)
+    node_names: Mapping[int, str] = frozendict()
     """Node names by node ID."""
-    addresses: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
+    addresses: Mapping[int, Mapping[int, str]] = frozendict()
     """Addresses by node ID and link."""
-    ports: Mapping[int, int] = field(default_factory=dict)
+    ports: Mapping[int, int] = frozendict()
     """The UDP port on which corosync listens, by link."""
-    cmap: Mapping[str, str] = field(default_factory=dict)
+    cmap: Mapping[str, str] = frozendict()
     """The values that the daemon loads from the file, as text."""
 
     @property

@@ -4,8 +4,6 @@ The file is decoded as latin-1, so text offsets are byte offsets and any bytes s
 in corosync 3 (exec/coroparse.c, parse_section). 1.x and 2.x differ only for lines that corosync 3 rejects.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal, NamedTuple
 
 LineKind = Literal["blank", "comment", "open", "item", "close", "bad"]
@@ -148,7 +146,7 @@ def to_display(text: str) -> str:
         return text
     try:
         return text.encode("latin-1").decode("utf-8")
-    except (UnicodeDecodeError, UnicodeEncodeError):
+    except UnicodeDecodeError, UnicodeEncodeError:
         return text
 
 

@@ -1,7 +1,5 @@
 """Adjust the options of corosync.conf that depend on its transport."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from dataclasses import field

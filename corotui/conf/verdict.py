@@ -4,8 +4,6 @@ The rules follow exec/logconfig.c, exec/totemconfig.c and exec/votequorum.c in 1
 behavior is defined. The daemon stops at the first error. This module finds all errors, starting with that one.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Container
 from dataclasses import asdict, field

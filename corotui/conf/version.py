@@ -1,7 +1,5 @@
 """corosync versions and the differences between them. corotui uses this module for all version comparisons."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 

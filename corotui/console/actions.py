@@ -1,7 +1,5 @@
 """The everyday actions in the console: their keys, their typed commands, and the way to their confirmation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 
@@ -26,6 +24,7 @@ from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind
 from corotui.monitor.overview.model import Overview
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.stack.pacemaker.status import PacemakerStatus
+lazy from corotui.console.dialogs.move_form import MoveForm
 
 USAGES = {
     "standby": ":standby NODE",
@@ -184,8 +183,6 @@ def _choose_target(console: Session, overview: Overview, row: GridRow | None) ->
 
 
 def _open_move_form(console: Session, service: str, targets: Sequence[str]) -> None:
-    from corotui.console.dialogs.move_form import MoveForm  # imported late, because it loads the planner
-
     console.open_dialog(MoveForm(partial(start_action, console), service, targets, console.move_draft))
 
 

@@ -3,8 +3,6 @@
 The same command on several nodes is shown as one entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field, replace
 from functools import partial
@@ -27,6 +25,7 @@ from corotui.cluster.phrasing import format_age, format_clock, format_duration, 
 from corotui.cluster.text import lines_of
 from corotui.console.render.layout import LazyRow, RenderContext, Row, StyledLine, faint, mark, sections, spread
 from corotui.console.widgets import RowList
+lazy from corotui.stack.messages import explain_with_codes
 
 CAPACITY = 2000  # entries kept; the oldest output is dropped first
 SCRIPT_CAPACITY = 2_000_000  # characters; each automatic diagnosis adds scripts of many kilobytes
@@ -267,8 +266,6 @@ def render_entry_text(entry: LogEntry, context: RenderContext) -> list[Row]:
 
 def render_meaning(text: str, context: RenderContext) -> list[Row]:
     """Return the explanation of a corosync log line. The result is empty if the message is unknown."""
-    from corotui.stack.messages import explain_with_codes  # reads the dictionary
-
     descriptions = [explanation.message.describe() for explanation in explain_with_codes(text)]
     return sections(*(context.note(*lines) for lines in descriptions))
 

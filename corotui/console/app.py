@@ -1,12 +1,9 @@
 """Starts the console for one cluster, and waits for running work after the screen closes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.cluster.events import CommandOutput, Event, Note, ProgressState, StepChanged
 from corotui.cluster.suggestions import Target
@@ -20,9 +17,8 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
-
-if TYPE_CHECKING:  # the console opens sooner without the discovery
-    from corotui.workflow.unsaved import UnsavedWorkflow
+lazy from corotui.console.tour import TourScreen
+lazy from corotui.workflow.unsaved import UnsavedWorkflow
 
 
 def run(
@@ -48,8 +44,6 @@ def run(
     prompter.accepts_new_host_keys = accept_new_host_keys
     screen_type = MainScreen
     if tour:
-        from corotui.console.tour import TourScreen  # imported late, because it loads the practice faults
-
         screen_type = TourScreen
     app.session = Session(app, workflow, prompter, screen_type, readonly=readonly, slow=slow, diagnoses=diagnoses)
     return asyncio.run(run_to_completion(app, mouse=mouse))
@@ -120,7 +114,7 @@ def is_changing(app: ConsoleApp) -> bool:
     try:
         holder = directory.lock_holder
         return holder is not None and holder.pid == os.getpid() and directory.is_locked
-    except (CorotuiError, OSError):  # then this process could not have taken the lock either
+    except CorotuiError, OSError:  # then this process could not have taken the lock either
         return False
 
 

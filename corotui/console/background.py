@@ -1,7 +1,5 @@
 """Background tasks for work on nodes. They outlive the screen that started them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading
@@ -18,6 +16,9 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import outgoing_text
 from corotui.directory.files import append_file, make_folder
 from corotui.errors import CorotuiError, leaves
+from corotui.loading import load_remaining_code
+lazy from corotui import workflow
+lazy from corotui.console import panes
 
 _WATCH_STOP_TIMEOUT = 5.0  # seconds to wait for a canceled watch, whose node may be down
 
@@ -35,12 +36,10 @@ async def import_remaining_modules() -> None:
 
 
 def _import_all() -> None:
-    from corotui import workflow
-    from corotui.console import panes
-
     for package in (panes, workflow):
         for module in iter_modules(package.__path__, f"{package.__name__}."):
             import_module(module.name)
+    load_remaining_code()
     _all_imported.set()
 
 
@@ -160,7 +159,7 @@ class BackgroundTasks:
             text = f"{datetime.now(UTC):%F %T} UTC, corotui {__version__}, TERM={os.environ.get('TERM', '')}\n"
             text = outgoing_text(text + "".join(traceback.format_exception(error))) + "\n"
             append_file(self._log, text.encode("utf-8", "backslashreplace"))
-        except (OSError, CorotuiError):
+        except OSError, CorotuiError:
             return f"{what} No details were saved, because {self._log} cannot be written."
         return f"{what} Details are in {self._log}."
 

@@ -1,12 +1,9 @@
 """Cluster changes that the console can start. Each function makes a plan and returns its confirmation dialog."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.finding import Finding
@@ -23,18 +20,20 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
 from corotui.strings import with_period
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
-
-if TYPE_CHECKING:  # the console opens sooner without the planners
-    from corotui.changes.actions.model import ActionPlan
-    from corotui.changes.actions.requests import ActionRequest
-    from corotui.changes.config.execute.forget import ForgetPlan
-    from corotui.changes.config.model import Plan
-    from corotui.changes.quorum_device.plan import QdevicePlan
-    from corotui.changes.quorum_device.request import DeviceRequest
-    from corotui.changes.reboot.model import RebootPlan, RebootRequest
-    from corotui.engine.approve.recovery_plan import RecoveryPlan
-    from corotui.engine.outcome import Outcome
-    from corotui.workflow.fix_plan import FixPlan
+lazy from corotui.changes.actions.model import ActionPlan
+lazy from corotui.changes.actions.requests import ActionRequest
+lazy from corotui.changes.config.execute.forget import ForgetPlan
+lazy from corotui.changes.config.model import Plan
+lazy from corotui.changes.config.plan.report import diffs_by_content
+lazy from corotui.changes.quorum_device.plan import QdevicePlan
+lazy from corotui.changes.quorum_device.request import DeviceRequest
+lazy from corotui.changes.reboot.model import RebootPlan, RebootRequest
+lazy from corotui.engine.approve.recovery_plan import RecoveryPlan
+lazy from corotui.engine.outcome import Outcome
+lazy from corotui.workflow.fix_plan import FixPlan, beside_plan
+lazy from corotui.workflow.qdevice import describe_device
+lazy from corotui.workflow.setup_errors import setup_notes
+lazy from corotui.workflow.software import install_obstacle
 
 
 def can_move(plan: Plan) -> bool:
@@ -55,8 +54,6 @@ def _lacks_fence_devices(state: WorkflowState) -> bool:
 
 def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str] = ()) -> PlanDialog[Plan]:
     """Return the dialog for the plan that the Rollout step shows."""
-    from corotui.workflow.setup_errors import setup_notes  # the console opens sooner without the checks
-
     workflow = console.workflow
 
     async def execute(approved: Approved[Plan]) -> None:
@@ -87,8 +84,6 @@ async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
 
 async def plan_restore(console: Session) -> PlanDialog[Plan]:
     """Plan the rollout of the previous generation of corosync.conf."""
-    from corotui.changes.config.plan.report import diffs_by_content
-
     rollout = console.workflow.rollout
     request = rollout.generation(None)
     plan = await rollout.plan_request(request)
@@ -188,8 +183,6 @@ async def plan_reboot(console: Session, request: RebootRequest) -> PlanDialog[Re
 
 async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:
     """Plan adding or removing the quorum device."""
-    from corotui.workflow.qdevice import describe_device
-
     qdevice = console.workflow.qdevice
     plan = await qdevice.plan(request)
     title = f"{plan.action.capitalize()} the quorum device on {plan.host}"
@@ -253,8 +246,6 @@ def failure_in_software_pane(console: Session) -> Iterator[None]:
 
 async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | None:
     """Plan the installation of missing packages."""
-    from corotui.workflow.software import install_obstacle
-
     workflow = console.workflow
     if install_obstacle(workflow.state) is not None:
         console.go_to_step(Step.SOFTWARE)
@@ -302,8 +293,6 @@ async def fix(
 
     If the findings or the plan are out of date, `check_again` is called to get the current findings for a new plan.
     """
-    from corotui.workflow.fix_plan import beside_plan  # the console opens sooner without the planners
-
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
     named = {finding.decision.title for finding in findings if finding.decision is not None}

@@ -1,13 +1,10 @@
 """The cluster list, which shows the status of each known cluster. An opened cluster is displayed on top of it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from textual import events
 from textual.app import ComposeResult
@@ -37,9 +34,9 @@ from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, Ke
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
-
-if TYPE_CHECKING:
-    from corotui.workflow.clusters import ClusterOverview
+lazy from corotui.ssh.prompts import NonInteractive
+lazy from corotui.workflow.clusters import ClusterOverview, adopt, survey
+lazy from corotui.workflow.new_directory import new_directory_path
 
 _MAX_NAME = 24  # cells
 _MIN_PATH_WIDTH = 76  # minimum list width, in cells, for showing directories
@@ -244,9 +241,6 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.background.start_watch(_SURVEY, self._survey)
 
     async def _survey(self) -> None:
-        from corotui.ssh.prompts import NonInteractive
-        from corotui.workflow.clusters import survey
-
         while True:
             async with aclosing(survey(self.directories, NonInteractive())) as answers:
                 async for overview in answers:
@@ -299,8 +293,6 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
         The import continues while another cluster is open, and is canceled when the app exits.
         """
-        from corotui.workflow.new_directory import new_directory_path
-
         new_directory_path(path)  # raises an error that the form shows
         name = f"adopt {path}"
         self.background.cancel_watch(name)  # an earlier attempt may still be waiting for an unreachable node
@@ -308,8 +300,6 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.show_message(f"Reading the cluster configuration from {node.name}.")
 
     async def _read_cluster(self, node: Node, path: Path) -> None:
-        from corotui.workflow.clusters import adopt
-
         try:
             adopted = await adopt(path, node, self._prompter)
         except (NodeUnreachableError, HostKeyError) as error:

@@ -1,11 +1,9 @@
 """The commands and other entries that the `:` command line and the Ctrl+P palette offer."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
@@ -22,9 +20,13 @@ from corotui.console.style import PALETTES
 from corotui.engine.requests import ServiceRequest
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.state import STEP_NAMES, Step
-
-if TYPE_CHECKING:
-    from corotui.conf.options import Option
+lazy from corotui.conf import options
+lazy from corotui.conf.options import Option
+lazy from corotui.console import actions
+lazy from corotui.console.actions import action_entries
+lazy from corotui.console.dialogs.manual import manual_dialog
+lazy from corotui.console.panes.ring import RingPane
+lazy from corotui.stack.messages.glossary import load_glossary
 
 
 class CommandScreen(Protocol):
@@ -49,9 +51,6 @@ class CommandScreen(Protocol):
 
 def all_entries(screen: CommandScreen) -> list[Entry]:
     """Return the palette entries in order: commands, nodes, services, findings, options and glossary terms."""
-    from corotui.conf import options
-    from corotui.stack.messages.glossary import load_glossary
-
     console = screen.console
     entries = [Entry(name, "command", run) for name, run in commands(screen).items()]
     show_node = console.show_details if console.state.is_formed else partial(_select, screen, Step.NODES)
@@ -105,15 +104,11 @@ def run_command(screen: CommandScreen, text: str) -> None:
 
 
 def _open_manual(console: Session, topic: str) -> None:
-    from corotui.console.dialogs.manual import manual_dialog  # the Markdown parser is slow to import
-
     console.open_dialog(manual_dialog(topic))
 
 
 def _run_action(console: Session, command: str, words: Sequence[str]) -> bool:
     """Run a command such as `:standby NODE`, or return False if there is none of that name. Names are not guessed."""
-    from corotui.console import actions  # imported late to speed up the first frame
-
     if command in actions.USAGES:
         console.attempt(lambda: actions.start_action(console, actions.parse_action(command, words)))
     return command in actions.USAGES
@@ -121,8 +116,6 @@ def _run_action(console: Session, command: str, words: Sequence[str]) -> bool:
 
 def palette_entries(screen: CommandScreen) -> list[Entry]:
     """Return `all_entries` and the everyday actions, which the command line does not match by abbreviation."""
-    from corotui.console.actions import action_entries
-
     return [*action_entries(screen.console), *all_entries(screen)]
 
 
@@ -137,8 +130,6 @@ def _show_past(screen: CommandScreen, time_text: str) -> None:
 
     Raises UsageError if the time is invalid.
     """
-    from corotui.console.panes.ring import RingPane  # imported late to speed up the first frame
-
     at = parse_past(time_text, time.time())
 
     def show(pane: StepPane) -> None:

@@ -1,7 +1,5 @@
 """The key that removes the constraints that a move or ban command has left, with the doctor's remedy."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 
@@ -11,6 +9,7 @@ from corotui.console import changes
 from corotui.console.keys import KeyBinding, selection_scope
 from corotui.console.render.grid import GridItem, describe_leftovers
 from corotui.console.session import Session
+lazy from corotui.stack.pacemaker.commands import command_remedy
 
 
 def constraint_key(console: Session, selected: GridItem, refusal: str) -> KeyBinding:
@@ -34,8 +33,6 @@ def _leftovers(console: Session, selected: GridItem) -> dict[str, tuple[str, ...
 
 
 async def _findings(console: Session, selected: GridItem) -> list[Finding]:
-    from corotui.stack.pacemaker.commands import command_remedy  # imported late to speed up the first frame
-
     ring = console.state.ring
     if ring is None or ring.pacemaker is None:
         return []

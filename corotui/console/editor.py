@@ -1,7 +1,5 @@
 """The corosync.conf editor: the text area, and the edited file with its diagnostics."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from bisect import bisect_left

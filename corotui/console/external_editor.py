@@ -3,8 +3,6 @@
 Editors copy text to swap, backup and history files, so the editor gets a placeholder for each secret.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil
@@ -111,7 +109,7 @@ def _rescue(file: Path, shown: bytes, recovery: Path) -> bytes:
     _copy_recovery_files(file.parent, recovery)
     try:
         return _read(file) or shown  # an editor that is killed while it writes leaves an empty file
-    except (OSError, CorotuiError):
+    except OSError, CorotuiError:
         return shown
 
 

@@ -1,9 +1,6 @@
 """The failover test in the console: its key, its form and its plan."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.keys import KeyBinding
@@ -11,9 +8,9 @@ from corotui.console.recovery import choose_recovery
 from corotui.console.session import Session
 from corotui.engine.approve.approval import Approved
 from corotui.workflow.state import FAILOVER_VIEW
-
-if TYPE_CHECKING:  # the console opens sooner without the planner
-    from corotui.changes.failover_test.model import FailoverPlan, FailoverRequest
+lazy from corotui.changes.failover_test.model import FailoverPlan, FailoverRequest
+lazy from corotui.changes.failover_test.text import describe_test
+lazy from corotui.console.dialogs.failover_form import FailoverForm
 
 
 def failover_key(console: Session, proposal: FailoverRequest | None = None) -> KeyBinding:
@@ -32,8 +29,6 @@ def _refusal(console: Session) -> str:
 
 def open_failover(console: Session, proposal: FailoverRequest | None = None) -> None:
     """Open the form, the running test, or the choices for an interrupted change. `proposal` has the first values."""
-    from corotui.changes.failover_test.model import FailoverRequest
-    from corotui.console.dialogs.failover_form import FailoverForm
 
     def start(request: FailoverRequest) -> None:
         console.background.start(partial(plan_and_confirm, console, partial(_plan, console, request)))
@@ -49,8 +44,6 @@ def open_failover(console: Session, proposal: FailoverRequest | None = None) -> 
 
 
 async def _plan(console: Session, request: FailoverRequest) -> PlanDialog[FailoverPlan]:
-    from corotui.changes.failover_test.text import describe_test
-
     tests = console.workflow.failover
     plan = await tests.plan(request)
 

@@ -1,7 +1,5 @@
 """Adds, changes and removes fence devices in the console: the agent, its installation, its form, and the plan."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 

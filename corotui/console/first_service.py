@@ -1,7 +1,5 @@
 """The keys that lead from a new cluster with Pacemaker to an address that has moved and answers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

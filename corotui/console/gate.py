@@ -3,13 +3,10 @@
 If the plan has become out of date, the operator is prompted again with a new plan.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Generic
 
 from corotui.classes import dataclass
 from corotui.cluster.gap_log import GapLog, noting_gaps
@@ -17,15 +14,16 @@ from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.operator_commands import OperatorCommand
 from corotui.console.dialogs.approval import ApprovalDialog
 from corotui.console.session import Session
-from corotui.engine.approve.approval import Approved, P, all_overrides, approve, is_dangerous, raise_refusals
+from corotui.engine.approve.approval import Approved, ChangePlan, all_overrides, approve, is_dangerous, raise_refusals
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import PlanChangedError
+lazy from corotui.workflow.command_approvals import require_shown_whole
 
 _NOTHING_TO_DO = "There is nothing to do."
 
 
 @dataclass(frozen=True)
-class PlanDialog(Generic[P]):
+class PlanDialog[P: ChangePlan]:
     """A plan with the text of its confirmation dialog."""
 
     title: str
@@ -42,11 +40,11 @@ class PlanDialog(Generic[P]):
     gaps: Sequence[QueryGap] = ()
 
 
-Prepare = Callable[[], Awaitable[PlanDialog[P] | None]]
+type Prepare[P: ChangePlan] = Callable[[], Awaitable[PlanDialog[P] | None]]
 """A function that makes a plan from the current files and nodes, or returns None if there is nothing to do."""
 
 
-async def plan_and_confirm(
+async def plan_and_confirm[P: ChangePlan](
     console: Session, prepare: Prepare[P], notice: str = "", *, if_none: str = _NOTHING_TO_DO
 ) -> None:
     """Make a plan and ask the operator to confirm it.
@@ -61,7 +59,7 @@ async def plan_and_confirm(
         confirm_plan(console, replace(dialog, gaps=log.gaps), prepare, notice, if_none=if_none)
 
 
-def confirm_plan(
+def confirm_plan[P: ChangePlan](
     console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "", *, if_none: str = _NOTHING_TO_DO
 ) -> None:
     """Ask the operator to confirm a plan, and run the plan if confirmed.
@@ -95,8 +93,6 @@ def confirm_plan(
 
 def _approve_commands(console: Session, commands: Sequence[OperatorCommand], then: Callable[[], None]) -> None:
     """Prompt for the commands of cluster.toml that a plan runs, and call `then` if the operator approves them."""
-    from corotui.workflow.command_approvals import require_shown_whole  # the console opens sooner without it
-
     for command in commands:
         require_shown_whole(command)
 

@@ -1,7 +1,5 @@
 """The explanation of each screen, as shown by `?` and by the tour. guide/screens.md has the long form."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 
 

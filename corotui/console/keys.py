@@ -1,10 +1,8 @@
 """Key bindings, the display names of keys, and the map from pressed keys to default keys. `keymap/` reads keys.toml."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 from enum import Enum, IntEnum, auto
 
 from corotui.classes import dataclass
@@ -207,9 +205,9 @@ class KeyNotice:
 class Keymap:
     """The key bindings that the operator has chosen in keys.toml, using Textual's key names."""
 
-    screen_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    screen_keys: Mapping[str, Mapping[str, str]] = frozendict()
     """The replacement for each default key, by screen, for actions that the screen handles itself."""
-    global_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    global_keys: Mapping[str, Mapping[str, str]] = frozendict()
     """The replacement for each default key, by screen, for actions that the main screen handles in every step."""
     notices: tuple[KeyNotice, ...] = ()
     """The messages about problems in keys.toml, most urgent first."""

@@ -1,7 +1,5 @@
 """The keys that lead from the selected row to its logs, and to a shell on its node."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Sequence
 from functools import partial
@@ -21,6 +19,7 @@ from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.files import os_error_text
 from corotui.errors import NodeUnreachableError, UsageError
 from corotui.monitor.model import RingEvent
+lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 
 _SSH_FAILED = 255
 _MAX_LOG = 1 << 20  # characters
@@ -32,8 +31,6 @@ def focus_of_row(console: Session, subject: object, findings: Sequence[Finding] 
     state = console.state
     if state.ring is None:
         return None
-    from corotui.diagnosis.doctor.log_focus import FocusFinder  # the console opens sooner without the doctor
-
     finder = FocusFinder(state.ring, state.diagnosis.incidents if state.diagnosis else ())
     if isinstance(subject, GridItem):
         return finder.of_resource(subject.resource or subject.service)

@@ -3,12 +3,10 @@
 A key goes to the pane first, and then to the global bindings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, ClassVar, Protocol, runtime_checkable
+from typing import ClassVar, Protocol, runtime_checkable
 
 from textual import events
 from textual.app import ComposeResult
@@ -45,9 +43,7 @@ from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.console.dialogs.action_menu import ActionMenu
+lazy from corotui.console.dialogs.action_menu import ActionMenu
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
@@ -303,8 +299,6 @@ class MainScreen(ConsolePart, Screen[None]):
         self.console.open_dialog(HelpDialog(topic, key_table(self.pane.step), own, others))
 
     def _show_actions(self) -> None:
-        from corotui.console.dialogs.action_menu import ActionMenu  # imported late to speed up the first frame
-
         pane = self.pane
         selected = pane.selected
 

@@ -1,7 +1,5 @@
 """The screens of an open cluster: their order, their keys, and the line that lists them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 

@@ -1,19 +1,16 @@
 """Reads the new log lines of a diagnosis for the screen that shows it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.console.session import Session
 from corotui.stack.logs.quotes import JUST_BEFORE
-
-if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.doctor.guidance import Diagnosis
-    from corotui.diagnosis.log_context.focus import LogFocus
-    from corotui.diagnosis.log_context.novelty import NewLine
-    from corotui.diagnosis.log_context.result import LogExcerpt
+lazy from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.diagnosis.doctor.log_focus import diagnosis_focus
+lazy from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.diagnosis.log_context.novelty import NewLine
+lazy from corotui.diagnosis.log_context.result import LogExcerpt
+lazy from corotui.diagnosis.log_context.text import first_few
 
 _SHORTEST_PAUSE = 30.0  # seconds between two queries; a loop can have a new focus with each round
 
@@ -45,8 +42,6 @@ class NewLineWatch:
     def update(self, diagnosis: Diagnosis | None, now: float) -> None:
         """Drop the lines of another problem, and start a query if one is due."""
         if diagnosis is not self._diagnosis:
-            from corotui.diagnosis.doctor.log_focus import diagnosis_focus
-
             if diagnosis is not None and (self._diagnosis is None or diagnosis.symptoms != self._diagnosis.symptoms):
                 self._noticed_at = diagnosis.at
             self._diagnosis = diagnosis
@@ -64,8 +59,6 @@ class NewLineWatch:
             self._console.background.start_watch(self._name, partial(self._query, diagnosis, self.focus))
 
     async def _query(self, diagnosis: Diagnosis, focus: LogFocus) -> None:
-        from corotui.diagnosis.log_context.text import first_few
-
         self.excerpt = await self._console.workflow.logs.new_lines(focus)
         quoted = " ".join(problem.what for problem in diagnosis.problems[:1])
         candidates = self.excerpt

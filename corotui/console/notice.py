@@ -1,7 +1,5 @@
 """Keeps the message below the pane from contradicting the cluster state above it. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import format_clock
 from corotui.monitor.health import HealthProblem, cluster_health
 from corotui.monitor.model import Ring

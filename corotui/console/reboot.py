@@ -1,19 +1,15 @@
 """The rolling reboot in the console: its key, its form and its stop."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.console import changes
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope
 from corotui.console.recovery import choose_recovery, stop_gradually
 from corotui.console.session import Session
-
-if TYPE_CHECKING:
-    from corotui.changes.reboot.model import RebootRequest
+lazy from corotui.changes.reboot.model import RebootRequest
+lazy from corotui.console.dialogs.reboot_form import RebootForm
 
 
 def reboot_key(console: Session, selected: str) -> KeyBinding:
@@ -36,8 +32,6 @@ def _refusal(console: Session) -> str:
 
 def open_reboot(console: Session, nodes: Sequence[str] = (), *, selected: str = "") -> None:
     """Open the form for a reboot of `nodes` (default: all), or the choices for an interrupted change."""
-    from corotui.console.dialogs.reboot_form import RebootForm  # imported late, because it loads the planner
-
     if reason := _refusal(console):
         console.refuse(reason, partial(open_reboot, console, nodes, selected=selected))
         return

@@ -1,7 +1,5 @@
 """Stopping a long change, and the choices after an interruption: continue, undo or forget."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from corotui.console import changes

@@ -1,7 +1,5 @@
 """Fuzzy search over commands, nodes and other entries, for the command line and the palette."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from corotui.classes import dataclass

@@ -1,13 +1,13 @@
 """The key that adds, changes or approves the check of the selected service."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from corotui.console.keys import KeyBinding, do_nothing, selection_scope
 from corotui.console.render.grid import GridItem
 from corotui.console.session import Session
 from corotui.stack.pacemaker.services import PacemakerService
+lazy from corotui.console.dialogs.check_form import CheckForm
+lazy from corotui.monitor.services.check_examples import example_for
 
 
 def check_key(console: Session, selected: object) -> KeyBinding:
@@ -26,10 +26,6 @@ def check_key(console: Session, selected: object) -> KeyBinding:
 
 
 def _open(console: Session, service: PacemakerService) -> None:
-    # Imported late to speed up the first frame.
-    from corotui.console.dialogs.check_form import CheckForm
-    from corotui.monitor.services.check_examples import example_for
-
     def closed(check: str | None) -> None:
         if check is not None:
             console.show_message(f"{'Saved' if check else 'Removed'} the check of {service.name} in cluster.toml.")

@@ -1,11 +1,8 @@
 """Keeps the description of the service on the Details screen current."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.reading import Unread
@@ -16,9 +13,8 @@ from corotui.console.session import Session
 from corotui.errors import CorotuiError
 from corotui.monitor.overview.details import resources_of
 from corotui.stack.pacemaker.resource import Resource
-
-if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.description.query import Description
+lazy from corotui.console.render.description import render_definition, render_differences, render_values
+lazy from corotui.diagnosis.description.query import Description
 
 _DESCRIPTION = "description"
 _VALUES = "replication-values"
@@ -90,8 +86,6 @@ class ServiceDescription:
     def render(self, context: RenderContext) -> DescribedParts:
         if self._description is None and not self._values and not self._errors:
             return NOT_DESCRIBED
-        from corotui.console.render.description import render_definition, render_differences, render_values
-
         errors = context.text(*self._errors.values(), style="needs", first=mark("needs"))
         values = render_values(self._values, context)
         description = self._description

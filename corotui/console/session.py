@@ -1,12 +1,10 @@
 """An open cluster in the console: the services that its panes use, and the scheduling of screen updates."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from textual.screen import Screen
 
@@ -31,9 +29,7 @@ from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.replica import ReplicaSource
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.diagnosis.log_context.focus import LogFocus
 
 READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
 UNSAVED_REASON = "A change needs a cluster directory. corotui will offer to save the cluster."

@@ -4,8 +4,6 @@ There are three themes: dark, light, and the terminal's own 16 colors. Each them
 styles. Red always means broken, and yellow always means that something needs attention.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """The timeline of a pane: its span, its cursor, and what is loaded for them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The guided tour, which sets up a practice cluster, breaks it and repairs it."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import replace

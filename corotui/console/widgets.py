@@ -1,7 +1,5 @@
 """The console's widgets: lines, key hints, buttons, row lists and input fields."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import groupby, pairwise

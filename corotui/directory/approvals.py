@@ -3,8 +3,6 @@
 An approval is kept outside the cluster directory. It holds for one directory, one service, one key and one exact text.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterable
@@ -22,7 +20,7 @@ def is_approved(directory: Path, service: str, text: str, kind: CommandKind = Co
     try:
         subject = _subject(directory, service, kind)
         return read_optional(_record(subject)) == _content(subject, text)
-    except (CorotuiError, OSError):
+    except CorotuiError, OSError:
         return False
 
 

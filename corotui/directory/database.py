@@ -1,7 +1,5 @@
 """Access to state.db, which stores persistent state such as the rollout journal and the current workflow step."""
 
-from __future__ import annotations
-
 import json
 import os
 import sqlite3
@@ -260,7 +258,7 @@ def _open(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
         except sqlite3.OperationalError as error:
             if error.sqlite_errorcode & 0xFF not in _CANNOT_WRITE:
                 raise
-        except (OSError, LocalWriteError):
+        except OSError, LocalWriteError:
             pass  # the first change reports why the file cannot be written
     return StateDatabase(path, tables, durable=durable, read_from=_read_only_copy(path, tables))
 

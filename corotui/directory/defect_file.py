@@ -1,7 +1,5 @@
 """Saves the traceback of an internal error for a bug report."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile
@@ -29,6 +27,6 @@ def save_traceback(error: BaseException) -> Path | None:
     try:
         path = Path(tempfile.gettempdir(), f"corotui-defect-{os.geteuid()}.txt")
         write_private(path, f"{header}\n{traceback_text(error)}".encode(errors="replace"))
-    except (OSError, WorkError):
+    except OSError, WorkError:
         return None
     return path

@@ -1,7 +1,5 @@
 """A cluster directory, which contains cluster.toml, corosync.conf and the .corotui state directory."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Sequence
@@ -21,6 +19,7 @@ from corotui.directory.files import STATE_DIR, check_folder, make_folder, read_f
 from corotui.directory.known_clusters import missing_directory
 from corotui.directory.lock import HeldLock, LockHolder, acquire_lock, is_locked
 from corotui.errors import FileError, RefusedError, UsageError
+lazy from corotui.directory import toml_edit
 
 
 class Directory:
@@ -65,8 +64,6 @@ class Directory:
         Raises RefusedError if cluster.toml already exists, and UsageError for an invalid name or node. In both cases,
         nothing is created.
         """
-        from corotui.directory import toml_edit  # reading a directory does not need tomlkit
-
         if fault := name_fault(name):
             raise UsageError(f"{name!r} {fault}.")
         directory = cls(Path(path))
@@ -128,8 +125,6 @@ class Directory:
         If `data` is given, it is used instead of the file's current content. Comments and layout are preserved. Raises
         UsageError if the result would be invalid.
         """
-        from corotui.directory import toml_edit
-
         path = str(self.cluster_toml)
         data = self.read_cluster_toml() if data is None else data
         text = toml_edit.describe(data, parse_cluster(data, path), cluster)
@@ -146,8 +141,6 @@ class Directory:
 
     def write_check(self, service: str, check: str) -> None:
         """Write a service's check to cluster.toml, or remove it if it is empty. Raises FileError or WorkError."""
-        from corotui.directory import toml_edit
-
         path = str(self.cluster_toml)
         data = self.read_cluster_toml()
         text = toml_edit.with_check(data, parse_cluster(data, path), service, check)

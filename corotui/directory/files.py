@@ -16,8 +16,6 @@ belong to the user who unpacks them.
 Under these rules, no other user can replace a file between its check and its use.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

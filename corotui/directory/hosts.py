@@ -1,7 +1,5 @@
 """Tells a host from a cluster directory on the command line, and builds the command that saves a host's cluster."""
 
-from __future__ import annotations
-
 import os
 from itertools import chain, count
 from pathlib import Path

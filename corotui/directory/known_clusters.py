@@ -4,8 +4,6 @@ Each opened directory is recorded in a separate file in `$XDG_STATE_HOME/corotui
 processes never overwrite each other's entries.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterator

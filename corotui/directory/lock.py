@@ -1,7 +1,5 @@
 """Lock files, which let only one corotui process change a cluster directory and record which process that is."""
 
-from __future__ import annotations
-
 import fcntl
 import getpass
 import json
@@ -56,7 +54,7 @@ class LockHolder:
                 key: one_line(str(fields.get(key, "")), limit=200) for key in ("operator", "directory", "step", "boot")
             }
             return cls(**strings, pid=int(fields["pid"]), since=float(fields["since"]))
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return None
 
     def to_text(self) -> str:
@@ -86,7 +84,7 @@ def process_exists(pid: int) -> bool:
     """True if a process with this ID exists. /proc is not used, because hidepid can hide other users' processes."""
     try:
         os.kill(pid, 0)
-    except (ProcessLookupError, OverflowError):
+    except ProcessLookupError, OverflowError:
         return False
     except PermissionError:
         pass
@@ -102,7 +100,7 @@ def _operator() -> str:
     """Return the login name of the user who invoked sudo, or else of the user who runs this process."""
     try:
         return os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return str(os.getuid())
 
 

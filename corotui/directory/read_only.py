@@ -5,8 +5,6 @@ through a memory mapping (https://www.sqlite.org/wal.html#read_only_databases). 
 is mapped, the next update kills the process with SIGBUS.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """Edits to cluster.toml that preserve its comments and layout."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping, Sequence
 from dataclasses import asdict
 from typing import Any

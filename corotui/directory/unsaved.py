@@ -1,7 +1,5 @@
 """A cluster directory that exists only in memory, for a cluster that was discovered through one of its nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.cluster.events import EventSink, ignore_event

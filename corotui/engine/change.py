@@ -1,7 +1,5 @@
 """Runs every approved change and recovery: locks, verifies, journals and closes it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -11,7 +9,7 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.directory.approvals import runnable_ready_commands
 from corotui.directory.files import LocalWriteError
-from corotui.engine.approve.approval import Approved, P, raise_if_changed, verify
+from corotui.engine.approve.approval import Approved, ChangePlan, raise_if_changed, verify
 from corotui.engine.approve.conflicts import ANY_CHANGE, Intent
 from corotui.engine.approve.harms import DOWNTIME, Accepted, Harm
 from corotui.engine.approve.recovery_plan import RecoveryPlan
@@ -110,7 +108,7 @@ class LockedChange:
         return JournaledRun(self.recorder.saving_first(self.site.shells), self.journal, self.run_id, self.site.report)
 
 
-async def run_change(
+async def run_change[P: ChangePlan](
     approved: Approved[P],
     plan_again: Callable[[], Awaitable[P]],
     site: Site,
@@ -140,12 +138,12 @@ async def run_change(
             return await run_to_safe_point(_run_and_close(change, work), site.stop.request)
 
 
-def guard_without_journal(approved: Approved[P], ready_commands: Mapping[str, str]) -> Guard:
+def guard_without_journal[P: ChangePlan](approved: Approved[P], ready_commands: Mapping[str, str]) -> Guard:
     """Return the guard for steps that have no recovery, because a new plan simply repeats them."""
     return Guard(_accepted(approved), ready_commands, lambda: None)
 
 
-def _accepted(approved: Approved[P]) -> Accepted:
+def _accepted[P: ChangePlan](approved: Approved[P]) -> Accepted:
     """A recovery's plan has all its interruptions, but may be unable to predict the other harms that it inherits."""
     planned = Accepted(approved.harms)
     inherited: list[Harm] = []

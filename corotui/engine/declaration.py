@@ -4,8 +4,6 @@ The doctor's fix confirms the node's fencing, and a removal deletes the node fro
 both, Pacemaker starts the node's resources elsewhere, so both have the same refusals and need the same flags.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 

@@ -4,8 +4,6 @@ A plan can be minutes or hours old when one of its steps is due. The guard there
 state, and compares the result with the harms that the operator has accepted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from enum import Enum, auto
 

@@ -1,10 +1,8 @@
 """What a kind of change must provide so that `recover` can finish, roll back or close it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from corotui.classes import dataclass
 from corotui.engine.approve.approval import Approved
@@ -13,11 +11,9 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import JournalEntry
 from corotui.engine.status import RolloutStatus
 
-R = TypeVar("R")
-
 
 @dataclass(frozen=True)
-class Interrupted(Generic[R]):
+class Interrupted[R]:
     """An unfinished change with its saved progress."""
 
     run_id: int
@@ -52,7 +48,7 @@ class CheckedRecord:
     """True if the recovery can write values from the record that its plan does not show."""
 
 
-class KindOfChange(Protocol[R]):
+class KindOfChange[R](Protocol):
     """A kind of change, whose record in the journal has the type R."""
 
     def read_record(self, saved: Mapping[str, Any]) -> R | None:  # Any: JSON

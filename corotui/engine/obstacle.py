@@ -1,7 +1,5 @@
 """Why the guard refuses a step. None, and never an empty text, means that the step is allowed."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.classes import dataclass

@@ -1,10 +1,6 @@
 """The result of a change of any kind."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
@@ -15,9 +11,7 @@ from corotui.engine.predict.expectation import Difference
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.health import ring_document
 from corotui.stack.pacemaker.graph import Action
-
-if TYPE_CHECKING:
-    from corotui.monitor.model import Ring
+lazy from corotui.monitor.model import Ring
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,11 +21,11 @@ class Outcome:
     status: RolloutStatus
     what: str
     """The result of the rollout in one or two sentences."""
-    ring: Ring | None = None
+    ring: "Ring | None" = None
     """The final state of the cluster, or None if it was not queried."""
-    problems: Mapping[str, str] = field(default_factory=dict)
+    problems: Mapping[str, str] = frozendict()
     """The remaining problem on each unhealthy node."""
-    recent_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    recent_logs: Mapping[str, tuple[str, ...]] = frozendict()
     """The corosync log lines that explain the failure on each node, oldest first."""
     generation: int | None = None
     """The generation number of the corosync.conf that was rolled out."""

@@ -1,7 +1,5 @@
 """Brings Pacemaker's records up to date before an approved plan ends a maintenance mode."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What an operator can request of a rollout, and the options of its plan."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Where a change runs."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink
 from corotui.directory.directory import Directory

@@ -1,7 +1,5 @@
 """How a change ended."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Finds out what a step would do now, from Pacemaker's simulation, the replication and the operator's commands."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

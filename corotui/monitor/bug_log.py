@@ -5,8 +5,6 @@ the monitor continues, as Patroni's `run_cycle` does. A bug in the queries of th
 the monitor, which would otherwise show an old state as current.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

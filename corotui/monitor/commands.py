@@ -1,7 +1,5 @@
 """Command lines that both rollouts and the fixes of the doctor use."""
 
-from __future__ import annotations
-
 HAS_REJOINED = (
     "timeout 10 crm_mon -1 -n 2>/dev/null | "
     'grep -Eq "Node $(timeout 5 crm_node -n)( \\(.*\\))?: (online|standby|maintenance)"'

@@ -1,7 +1,5 @@
 """Tells from the state and the history what a cluster can lose if it continues without its missing nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

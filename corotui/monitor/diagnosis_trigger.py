@@ -1,7 +1,5 @@
 """Decides when the monitor starts a diagnosis without being asked. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from corotui.classes import dataclass

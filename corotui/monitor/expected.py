@@ -1,9 +1,7 @@
 """The nodes, names and votes that a healthy cluster must have, according to the cluster directory. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 from ipaddress import AddressValueError, IPv4Address
 
 from corotui.classes import dataclass
@@ -47,7 +45,7 @@ class ExpectedRing:
 
     nodes: tuple[str, ...]
     """Names of the cluster's nodes, in the order of cluster.toml."""
-    names: Mapping[int, str] = field(default_factory=dict)
+    names: Mapping[int, str] = frozendict()
     """The node names from corosync.conf, by node ID."""
     total_votes: int | None = None
     """The total votes of all nodes and the quorum device; None if the total is not checked."""

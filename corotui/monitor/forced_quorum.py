@@ -4,8 +4,6 @@ Each daemon is compared with the configuration that it has loaded. The cluster d
 a change of members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED

@@ -4,8 +4,6 @@
 includes both, so everything that shows the health also shows what blocks such a change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Parses the lines of a node's journal, and converts their times to this machine's clock."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import suppress

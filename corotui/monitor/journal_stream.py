@@ -1,7 +1,5 @@
 """Follow the journal messages of corosync and Pacemaker, and of systemd about them, on all nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from bisect import insort
 from collections.abc import AsyncGenerator, Callable, Sequence
@@ -59,9 +57,7 @@ class MergedLog:
             del self.lines[0]
 
 
-async def follow_logs(
-    connections: Connections, nodes_now: Callable[[], Sequence[str]]
-) -> AsyncGenerator[LoggedLine, None]:
+async def follow_logs(connections: Connections, nodes_now: Callable[[], Sequence[str]]) -> AsyncGenerator[LoggedLine]:
     """Yield the recent log lines of all nodes and then every new line, until closed. Reconnects to lost nodes.
 
     `nodes_now` returns the current node names. A new node is followed as soon as another node logs that it joined.
@@ -106,7 +102,7 @@ async def _follow(connections: Connections, name: str, lines: asyncio.Queue[Logg
                             last = line.at
                             delay = _RETRY_DELAY
                             await lines.put(line)
-        except (AuthenticationError, HostKeyError):
+        except AuthenticationError, HostKeyError:
             await _wait_for_login(connections, name)
         except CorotuiError:
             pass

@@ -4,8 +4,6 @@ A field's name is its key and its docstring is its description. Field metadata (
 `NOT_STORED`) renames or omits a field. The stored history uses the same form.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Callable, Mapping
@@ -14,11 +12,10 @@ from enum import Enum
 from functools import cache
 from itertools import pairwise
 from types import NoneType, UnionType
-from typing import Any, Final, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, Final, get_args, get_origin, get_type_hints
 
 from corotui.cluster.dataclass_json import NOT_STORED, decode, encode
 
-_T = TypeVar("_T")
 _KEY = "json_key"
 _SCHEMA_TYPES = {str: "string", bool: "boolean", int: "integer", float: "number", NoneType: "null"}
 
@@ -54,7 +51,7 @@ def to_json_form(value: object) -> Any:  # Any: JSON
     return encode(value)
 
 
-def from_json_form(kind: type[_T], document: object) -> _T:
+def from_json_form[T](kind: type[T], document: object) -> T:
     """Rebuild a dataclass from the output of `to_json_form`. Missing fields get their defaults. Raises ValueError."""
     return decode(kind, _with_field_names(kind, document))
 

@@ -3,8 +3,6 @@
 One fault can take down a link between many nodes. It is reported as one finding and one event.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections import Counter, deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

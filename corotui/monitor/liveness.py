@@ -4,10 +4,7 @@ A sign of life outweighs the other evidence, because a wrong "dead" lets two par
 Silence proves nothing. Only a device that switches the node's power can show that the node is off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field
 from enum import Enum, StrEnum, auto
 
 from corotui.classes import dataclass
@@ -38,7 +35,7 @@ class LifeProbes:
     refuses_ssh: bool = False
     pinged_address: str = ""
     """One of its addresses that has answered a ping."""
-    power: Mapping[str, PowerAnswer] = field(default_factory=dict)
+    power: Mapping[str, PowerAnswer] = frozendict()
     """The answer of each fence device that switches its power."""
     replicating: str = ""
     """A resource on one of the other nodes that still has a replication connection to it."""

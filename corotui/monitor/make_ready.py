@@ -1,7 +1,5 @@
 """Convert a corosync.conf so that corosync 3.2 can run it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.conf.constants import DEFAULT_RELEASE

@@ -4,8 +4,6 @@ A single node's view is never trusted: an isolated node still reports "3 members
 default). The result depends on how many nodes report the same members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

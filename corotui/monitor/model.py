@@ -1,11 +1,9 @@
 """Types for the cluster state that the nodes report, and for changes of that state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
@@ -22,12 +20,10 @@ from corotui.monitor.stability.model import NodeLoad, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
-
-if TYPE_CHECKING:  # these imports would slow down the console's startup
-    from corotui.monitor.expected import ExpectedRing
-    from corotui.monitor.proxmox.ha import HaStatus
-    from corotui.stack.pacemaker.cib import Cib
-    from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
+lazy from corotui.monitor.expected import ExpectedRing
+lazy from corotui.monitor.proxmox.ha import HaStatus
+lazy from corotui.stack.pacemaker.cib import Cib
+lazy from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 
 LinkEnds = tuple[int, str, str]
 """A link number and the names of the link's two nodes, in alphabetical order."""
@@ -153,7 +149,7 @@ class NodeView:
     """Whether SSH or sudo prompted for a password or passphrase, and got none."""
     is_connecting: bool = field(default=False, metadata=TRANSIENT)
     """Whether the first login has neither succeeded nor failed, for example during a prompt."""
-    settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
+    settings: Mapping[str, str] = field(default=frozendict(), compare=False, repr=False, metadata=TRANSIENT)
     """The running configuration, by cmap key; empty if unknown."""
     last_pause: tuple[int, float] | None = field(default=None, metadata=TRANSIENT)
     """The last scheduling pause of corosync: its time (Unix milliseconds, node's clock) and length in seconds."""
@@ -295,20 +291,20 @@ class Ring:
     """The highest severity among the findings for Proxmox VE's /etc/pve, ignoring INFO."""
     change: UnfinishedChange | None = None
     """The change that is running or was interrupted."""
-    cib: Cib | None = field(default=None, repr=False)
+    cib: "Cib | None" = field(default=None, repr=False)
     """Pacemaker's configuration, with promotion scores and fail counts; None if it was not read."""
-    scheduler: SchedulerOutput | None = field(default=None, repr=False)
+    scheduler: "SchedulerOutput | None" = field(default=None, repr=False)
     """Pacemaker's next transition. It is queried only while an action may be blocked."""
-    ha: HaStatus | None = None
+    ha: "HaStatus | None" = None
     """The guests of Proxmox VE's HA manager; None if they were not queried."""
     unchecked: tuple[str, ...] = ()
     """The members that are unreachable over SSH without that being a fault. See `ExpectedRing.ssh_optional`."""
-    expected: ExpectedRing | None = field(default=None, compare=False, repr=False)
+    expected: "ExpectedRing | None" = field(default=None, compare=False, repr=False)
     """What the views were compared with."""
     stability: Stability | None = field(default=None, repr=False)
     """What has disturbed the ring lately; None if the logs were not read."""
     operations: tuple[RunningOperation, ...] = field(default=(), compare=False)
-    clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
+    clients: Mapping[str, ClientAttempt] = frozendict()
     """The results of the probes of the started services, by service."""
     checks: tuple[ServiceCheckResult, ...] = ()
     """The results of the operator's checks. A service that is not started has none."""

@@ -1,7 +1,5 @@
 """Parse the output of the script that queries corosync on a node, and convert it to a NodeView."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Query all nodes in parallel for their view of the cluster, with one round trip per node."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence

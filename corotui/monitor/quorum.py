@@ -9,8 +9,6 @@ The rules are those of votequorum(5) (exec/votequorum.c, 3.1.7) and corosync-qde
 - quorum device: each node counts its vote separately. A partition has it only if all of its nodes do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

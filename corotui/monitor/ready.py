@@ -4,8 +4,6 @@ A default build of 3.2 supports neither udp nor udpu, and always encrypts. It ac
 encrypts anyway, so the upgraded node is isolated and the other nodes log nothing. Such a file is therefore not ready.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """What the cmap of a running corosync shows about its configuration, and what a reload can change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.cluster.text import parse_int

@@ -14,8 +14,6 @@ or what is missing on the node. Then it sends these lines:
 corotui periodically sends a keepalive line. The script exits after LEASE seconds without one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time
@@ -75,7 +73,7 @@ async def pushed_reports(
     first: NodeReport,
     on_pacemaker: Callable[[], None] = lambda: None,
     on_log: Callable[[], None] = lambda: None,
-) -> AsyncGenerator[NodeReport, None]:
+) -> AsyncGenerator[NodeReport]:
     """Yield the node's report after each change, and repeat the last report on each heartbeat.
 
     A report is repeated for at most `REFRESH` seconds. One in which a running daemon has failed is not repeated.

@@ -1,7 +1,5 @@
 """Notices that monitoring was suspended, as when the operator's laptop sleeps. Pure."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

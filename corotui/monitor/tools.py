@@ -1,10 +1,7 @@
 """Parse the output of corosync's tools (configuration map, quorum, links) for all releases since 1.4. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_lines
@@ -212,12 +209,12 @@ class CfgtoolStatus:
     """The ID of the local node; None if it is not printed."""
     transport: str = ""
     """The transport (knet, udp or udpu); empty if the tool does not print it, as in corosync 1.x and 2.x."""
-    links: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
+    links: Mapping[int, Mapping[int, str]] = frozendict()
     """The state of each link, by link number and peer node ID (corosync 3.x).
 
     The state is "connected", "disconnected", "localhost" or any other text that the tool prints.
     """
-    faulty: Mapping[int, bool] = field(default_factory=dict)
+    faulty: Mapping[int, bool] = frozendict()
     """Whether corosync has marked each ring as faulty, by ring number (corosync 1.x and 2.x)."""
 
 

@@ -1,7 +1,5 @@
 """Monitor the cluster: keep the last report that each node pushed, and derive events from the changes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -43,7 +41,7 @@ async def watch(
     stability: StabilityWatch | None = None,
     bugs: BugLog | None = None,
     expected_now: Callable[[], ExpectedRing] | None = None,
-) -> AsyncGenerator[Ring | RingEvent, None]:
+) -> AsyncGenerator[Ring | RingEvent]:
     """Yield a Ring whenever nodes report, followed by the events since the previous Ring. Never ends.
 
     Nodes push their changes. A node that cannot push is polled every `interval` seconds, or less often if it is slow. A
@@ -199,7 +197,7 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
 
 async def _reports(
     connections: Connections, name: str, interval: float, on_pacemaker: Callable[[], None], on_log: Callable[[], None]
-) -> AsyncGenerator[NodeReport, None]:
+) -> AsyncGenerator[NodeReport]:
     """Yield the reports that a node pushes. If the node cannot push reports, poll it for a few minutes instead."""
     shell = await connections.shell(name)
     first = await fetch_report(shell, Purpose.POLL)

@@ -1,7 +1,5 @@
 """Real clusters in containers on the local machine, for training and tests, with faults to inject and heal."""
 
-from __future__ import annotations
-
 from corotui.practice.injection import heal, inject
 from corotui.practice.lifecycle import (
     NodeActivity,

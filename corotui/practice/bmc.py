@@ -3,8 +3,6 @@
 The processes run on the host and outlive corotui. Their addresses belong to the bridge and disappear with it.
 """
 
-from __future__ import annotations
-
 import secrets
 import socket
 import time

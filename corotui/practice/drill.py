@@ -1,7 +1,5 @@
 """Drills: corotui injects a hidden fault into a practice cluster, and the user identifies it."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from dataclasses import replace

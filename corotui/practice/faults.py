@@ -15,8 +15,6 @@ The scripts receive these environment variables:
     FILES    the paths of the files that are backed up and restored
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

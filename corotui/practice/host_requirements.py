@@ -1,7 +1,5 @@
 """Check whether practice nodes can run on this machine, and install missing system packages with apt."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Each image is built once from the host's apt sources. It is built under a tempor
 Node-specific files are written into the node's root directory before it boots.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

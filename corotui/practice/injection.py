@@ -1,7 +1,5 @@
 """Inject faults into a practice cluster and heal them. The cluster's record lists the active faults."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterable, Mapping

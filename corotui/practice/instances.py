@@ -3,8 +3,6 @@
 A resource is recorded before it is created. `down` removes exactly the recorded resources, even if `up` was killed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex
@@ -177,7 +175,7 @@ class InstanceRecord:
     """The active faults, oldest first."""
     drill: Drill | None = None
     """The drill in progress, if any. The drill's hidden fault is included in `faults`."""
-    before: Mapping[str, int] = field(default_factory=dict)
+    before: Mapping[str, int] = frozendict()
     """The number of cluster members that each node reported before the first active fault was injected.
 
     If corosync was not running on a node at that time, its count is recorded when a later fault is injected.

@@ -1,7 +1,5 @@
 """Create, extend, inspect and remove practice clusters, and run programs on their nodes."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import secrets
@@ -13,7 +11,6 @@ from contextlib import suppress
 from dataclasses import asdict, replace
 from enum import StrEnum
 from pathlib import Path
-from types import MappingProxyType
 
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note, ignore_event
@@ -440,7 +437,7 @@ def run_in_node(
     *,
     stdin: str | bytes = b"",
     timeout: float = 60.0,
-    variables: Mapping[str, str] = MappingProxyType({}),
+    variables: Mapping[str, str] = frozendict(),
 ) -> subprocess.CompletedProcess[bytes]:
     """Run a program on a node with additional environment variables, and return the result.
 

@@ -1,7 +1,5 @@
 """Types that describe a running practice cluster, and the size and setup (`Shape`) requested for a new cluster."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from pathlib import Path
 

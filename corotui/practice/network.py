@@ -6,8 +6,6 @@ rules are identified by a comment that contains the cluster's slot. The inotify 
 some of root's inotify instances, and the default of 128 is enough for only about twelve nodes.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Run nodes in systemd-nspawn: mount their root directories, start and stop them, and wait for sshd."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -5,8 +5,6 @@ the host. A host process reads the FIFO and kills the node's init, which simulat
 the cluster network, just as real fence devices have a separate network.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

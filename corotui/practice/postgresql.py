@@ -4,8 +4,6 @@ The image contains a database that was shut down cleanly. Every node starts from
 backup is needed, and PAF promotes one of them.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.practice import network

@@ -7,8 +7,6 @@ The switch and the node's supervisor communicate through files in the node's pow
     stays-off  the switch ignores requests to turn the power on
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.cluster.commands import quote

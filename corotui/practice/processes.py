@@ -1,7 +1,5 @@
 """Start, find and kill node processes. Processes are identified by control group and namespace, never by name."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Repair the PostgreSQL standbys of a practice cluster that cannot follow the primary."""
 
-from __future__ import annotations
-
 import time
 
 from corotui.cluster.events import EventSink, Note, ignore_event

@@ -1,7 +1,5 @@
 """Run local programs with a timeout, and convert failures to WorkError."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -4,8 +4,6 @@ The client runs on the host, so it survives the loss of any node. It runs as a s
 so it may import only the standard library. The protocol is described in the PostgreSQL manual, "Message Formats".
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 import struct

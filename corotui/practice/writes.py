@@ -1,7 +1,5 @@
 """Start the client of a PostgreSQL practice cluster, and evaluate its log."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

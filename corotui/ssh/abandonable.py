@@ -1,7 +1,5 @@
 """A shell that can be given up, so that no command waits for the timeout of a node that is known to be dead."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager

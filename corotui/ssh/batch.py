@@ -1,13 +1,9 @@
 """Sends independent queries to a node together, so that they share one round trip and one root shell."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from contextvars import ContextVar, copy_context
-from typing import Self, TypeVar
-
-T = TypeVar("T")
+from typing import Self
 
 is_batched = ContextVar("is_batched", default=False)
 """True in the tasks of a `QueryBatch`."""
@@ -23,7 +19,7 @@ class QueryBatch:
     def __init__(self) -> None:
         self._tasks: list[asyncio.Task[object]] = []
 
-    def start(self, query: Coroutine[object, object, T]) -> asyncio.Task[T]:
+    def start[T](self, query: Coroutine[object, object, T]) -> asyncio.Task[T]:
         """Send a query without waiting for the earlier ones."""
         context = copy_context()
         context.run(is_batched.set, True)

@@ -9,8 +9,6 @@ before the sentinel comes from the login shell's startup files or from sudo, not
 when it needs a password, so a password is sent only when sudo is reading one. The command's input is sent afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools
@@ -456,7 +454,7 @@ class CommandShell(ABC):
 
     async def _chunks(
         self, command: CommandRun, read: Callable[[], Awaitable[bytes]], max_bytes: float = MAX_OUTPUT
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the output of a command in chunks. Raises OutputLimitError after `max_bytes` bytes.
 
         A daemon started by the command may keep the stream open. Once the command has exited, a pause in the output
@@ -481,7 +479,7 @@ class CommandShell(ABC):
         finally:
             reading.cancel()
 
-    async def _stdout(self, command: CommandRun, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
+    async def _stdout(self, command: CommandRun, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes]:
         """Yield the command's stdout, skipping everything up to and including the start marker."""
         assert command.process
         mark = command.sentinel + b"\n"
@@ -503,7 +501,7 @@ class CommandShell(ABC):
 
     async def _lines(
         self, command: CommandRun, reporter: CommandReporter, *, is_endless: bool = False
-    ) -> AsyncGenerator[str, None]:
+    ) -> AsyncGenerator[str]:
         """Yield the command's output as lines of limited length. Raises CommandError at the end if the command failed.
 
         `is_endless` is True for a session, which is not expected to exit. Its output is then neither limited nor
@@ -677,7 +675,7 @@ class CommandSession:
         return line
 
 
-async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
     """Split output into lines, truncating each to _MAX_LINE bytes.
 
     Lines end with LF or CRLF. As on a terminal, text that is overwritten after a lone CR is dropped. Otherwise apt's

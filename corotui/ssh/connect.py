@@ -4,8 +4,6 @@ The stages are resolve, connect, host key and authenticate, and each error repor
 host share one connection to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import random

@@ -1,7 +1,5 @@
 """The connections to all nodes of a cluster. They are opened in parallel, reused, and reopened if they are lost."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time
@@ -9,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from corotui.cluster.events import Connection, EventSink, NodeState, ignore_event
 from corotui.cluster.model import Cluster, Node
@@ -19,12 +17,10 @@ from corotui.ssh.local import LocalShell, has_own_host_name
 from corotui.ssh.preload import import_connect
 from corotui.ssh.prompts import CachedPrompts, Prompter
 from corotui.ssh.shell import CommandResult, LineSession, Shell
-
-if TYPE_CHECKING:
-    # asyncssh takes longer to import than all of corotui, so a thread imports it for the first connection.
-    from corotui.ssh.connect import ShellConnector
-    from corotui.ssh.remote import RemoteShell
-
+lazy from corotui.ssh.connect import ShellConnector
+lazy from corotui.ssh.interactive import shell_words, ssh_words
+lazy from corotui.ssh.reachability import is_plain_own_login
+lazy from corotui.ssh.remote import RemoteShell
 
 _GRACE_FRACTION = 0.25
 """How long to wait for the slowest nodes, as a fraction of the time that the operation has taken so far."""
@@ -113,8 +109,6 @@ class Connections:
 
     async def shell_command(self, name: str, typed: str, log: Path) -> list[str]:
         """Return the command that opens a shell on a node in this terminal; see interactive.py."""
-        from corotui.ssh.interactive import shell_words, ssh_words  # only the console needs it
-
         node = self._nodes[name]
         if await self._is_local(node):
             return shell_words(node, typed, is_root=os.geteuid() == 0)
@@ -178,8 +172,6 @@ class Connections:
             return True
         if node in self._remote_shells or not has_own_host_name(node):
             return False
-        from corotui.ssh.reachability import is_plain_own_login  # slow to import, and rarely needed
-
         return await is_plain_own_login(node.host, node.ssh, self._files[1])
 
     def _local_shell(self, node: Node) -> Shell:

@@ -1,27 +1,21 @@
 """Run operations on several nodes in parallel, collect their results, and stop them only at safe points."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import field
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from corotui.classes import dataclass
 from corotui.errors import CorotuiError, NodeUnreachableError, leaves, raise_all
 from corotui.ssh.shell import Shell
 
-T = TypeVar("T")
-K = TypeVar("K")
 
-
-@dataclass(frozen=True)  # no slots, because Python 3.11 could then not call NodeResults[str]()
-class NodeResults(Generic[T]):
+@dataclass(frozen=True, slots=True)
+class NodeResults[T]:
     """The result of an operation on each node, which is either a value or an error."""
 
-    by_node: Mapping[str, T | CorotuiError] = field(default_factory=dict)
+    by_node: Mapping[str, T | CorotuiError] = frozendict()
     """The value or error by node name, in the order in which the nodes were given."""
 
     @property
@@ -83,7 +77,7 @@ class Shells(NodeResults[Shell]):
         return self.by_node.get(node) or NodeUnreachableError("not connected", node=node, stage="connect")
 
 
-async def on_nodes(shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -> NodeResults[T]:
+async def on_nodes[T](shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -> NodeResults[T]:
     """Run an operation on all nodes in parallel. The result for an unconnected node is its connection error.
 
     A CorotuiError on one node does not affect the others. Any other exception cancels the operation on all nodes and is
@@ -92,7 +86,7 @@ async def on_nodes(shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -
     return await on_each(shells.by_node, lambda node: operation(shells.shell(node)))
 
 
-async def on_each(nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]) -> NodeResults[T]:
+async def on_each[T](nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]) -> NodeResults[T]:
     """Like `on_nodes`, but pass the node name to the operation instead of a shell."""
 
     async def result(node: str) -> T | CorotuiError:
@@ -106,7 +100,7 @@ async def on_each(nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]
     return NodeResults({node: task.result() for node, task in tasks.items()})
 
 
-class SharedAttempts(Generic[K]):
+class SharedAttempts[K]:
     """Serializes concurrent attempts at the same task, such as connecting to one node. A key identifies each task."""
 
     def __init__(self) -> None:
@@ -151,7 +145,7 @@ async def all_or_first_error() -> AsyncIterator[asyncio.TaskGroup]:
         raise
 
 
-async def gather_or_raise(work: Sequence[Coroutine[object, object, T]]) -> tuple[T, ...]:
+async def gather_or_raise[T](work: Sequence[Coroutine[object, object, T]]) -> tuple[T, ...]:
     """Run coroutines concurrently and return their results in order. The first CorotuiError cancels the rest."""
     async with all_or_first_error() as group:
         tasks = [group.create_task(item) for item in work]
@@ -209,7 +203,7 @@ class StopRequest:
         return await wait_for_event(self._event, seconds)
 
 
-async def run_to_safe_point(work: Awaitable[T], request_stop: Callable[[], None] = lambda: None) -> T:
+async def run_to_safe_point[T](work: Awaitable[T], request_stop: Callable[[], None] = lambda: None) -> T:
     """Run an operation that must not be interrupted, and return its result.
 
     If the caller is cancelled, `request_stop` is called and the cancellation is deferred until the operation finishes.
@@ -221,7 +215,7 @@ async def run_to_safe_point(work: Awaitable[T], request_stop: Callable[[], None]
     return task.result()
 
 
-async def cancel_on_stop(work: Coroutine[object, object, T], stop: StopRequest, *, stopped: Exception) -> T:
+async def cancel_on_stop[T](work: Coroutine[object, object, T], stop: StopRequest, *, stopped: Exception) -> T:
     """Run an operation that cleans up when it is cancelled, and return its result.
 
     A stop request cancels the operation, waits for its cleanup and raises `stopped`. Cancelling the caller also cancels
@@ -242,7 +236,7 @@ async def cancel_on_stop(work: Coroutine[object, object, T], stop: StopRequest, 
     return task.result()
 
 
-async def _wait_despite_cancel(task: asyncio.Future[T], *, on_cancel: Callable[[], None] = lambda: None) -> bool:
+async def _wait_despite_cancel[T](task: asyncio.Future[T], *, on_cancel: Callable[[], None] = lambda: None) -> bool:
     """Wait for the task, even if the caller is cancelled repeatedly. Return True if the caller was cancelled."""
     cancelled = False
     while not task.done():

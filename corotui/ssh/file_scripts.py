@@ -7,8 +7,6 @@ ID is unique to the rollout, so two rollouts never write the same staged file. I
 An authkey is copied from one node to the others through memory only.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import secrets

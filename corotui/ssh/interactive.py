@@ -1,7 +1,5 @@
 """The command that gives the operator a root shell on a node. It is OpenSSH's client, with the settings of corotui."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.cluster.commands import command

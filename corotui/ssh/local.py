@@ -1,7 +1,5 @@
 """The shell for a node that is the local machine."""
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import os
@@ -68,10 +66,6 @@ class _Protocol(SubprocessStreamProtocol):
         self.exited = asyncio.Event()
         """Set when the process has exited."""
 
-    def pipe_connection_lost(self, fd: int, exc: Exception | None) -> None:
-        # A command need not read its stdin. Python 3.11.2 would log that as an exception that was never retrieved.
-        super().pipe_connection_lost(fd, None if fd == 0 else exc)
-
     def process_exited(self) -> None:
         super().process_exited()
         self.exited.set()
@@ -95,6 +89,6 @@ class _LocalProcess(Process):
         if self._transport.get_returncode() is None:
             try:
                 os.killpg(self._transport.get_pid(), signal.SIGKILL)
-            except (ProcessLookupError, PermissionError):
+            except ProcessLookupError, PermissionError:
                 pass  # already exited, or owned by root and already killed by `CommandShell` through sudo
         self._transport.close()  # otherwise pipes inherited by a daemon would stay open

@@ -10,8 +10,6 @@ The process also reads and writes the node's record of unfinished changes, so th
 The process logs when it takes and releases the lock, so that `corotui why` can attribute a restart to corotui.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time
@@ -187,7 +185,7 @@ class NodeLock:
         try:
             if await self._request(f"store {name}\n{content}") != "held":
                 self.is_unsaved = True
-        except (CorotuiError, TimeoutError):
+        except CorotuiError, TimeoutError:
             self._end(WorkError("the node stopped responding", node=self.node))
         self.files[name] = content
 

@@ -1,7 +1,5 @@
 """The client side of an ssh handshake: host key verification, then login with keys, passwords and one-time codes."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import re
@@ -333,7 +331,7 @@ class ClientKeys:
         """Return the certificates in a file. Add a note if the file cannot be read."""
         try:
             return asyncssh.load_certificates(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.notes.append(f"{path} cannot be read as a certificate")
             return ()
 
@@ -410,7 +408,7 @@ class ClientKeys:
             text = answer.text()
             try:
                 await asyncio.to_thread(asyncssh.read_private_key, path, text)
-            except (asyncssh.KeyEncryptionError, asyncssh.KeyImportError):
+            except asyncssh.KeyEncryptionError, asyncssh.KeyImportError:
                 wrong = answer
             else:
                 return text
@@ -423,6 +421,6 @@ def _public_key(path: Path) -> asyncssh.SSHKey | None:
     for candidate in (path, path.with_name(path.name + ".pub")):
         try:
             return asyncssh.read_public_key(candidate)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
     return None

@@ -5,8 +5,6 @@ reads from this output have an effect. Forwarding is always disabled, so Forward
 SendEnv and similar settings are ignored.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import getpass

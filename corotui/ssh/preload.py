@@ -1,12 +1,12 @@
 """Imports asyncssh quickly, and in the background."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from importlib import import_module
 from threading import Lock, Thread
 from types import ModuleType
+lazy import ctypes
+lazy import ctypes.util
 
 _IMPORTING = Lock()
 _SUFFIXES = ("", *(f".{version}" for version in range(12, 3, -1)))
@@ -34,8 +34,6 @@ def _import_asyncssh() -> None:
 
     For each missing name, ctypes would run ldconfig, gcc and ld. That takes as long as the rest of the import.
     """
-    import ctypes.util
-
     with _IMPORTING:
         usual = ctypes.util.find_library
         if sys.platform == "linux":
@@ -47,8 +45,6 @@ def _import_asyncssh() -> None:
 
 
 def _loadable_library(name: str) -> str | None:
-    import ctypes
-
     for suffix in _SUFFIXES:
         with suppress(OSError):
             ctypes.CDLL(f"lib{name}.so{suffix}")

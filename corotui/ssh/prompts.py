@@ -1,7 +1,5 @@
 """Prompts for ssh and sudo. Prompts appear one at a time, and their answers are cached in memory only."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Runs the ProxyCommand of an ssh configuration so that its error messages can be read."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterator

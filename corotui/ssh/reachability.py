@@ -1,7 +1,5 @@
 """Finds out where an SSH destination leads and whether its port is open, without logging in."""
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import socket

@@ -1,7 +1,5 @@
 """A node's shell over an ssh connection."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from functools import cached_property

@@ -9,8 +9,6 @@ A query is a `FramedScript`, or a `RemoteScript` that is run with `query`. Its t
 tool_reports.py). A section with a failure is `Unread`, and the gap is noted for the command's answer.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Callable, Iterator, Mapping
@@ -18,7 +16,6 @@ from dataclasses import field, replace
 from functools import cache
 from importlib.resources import files
 from itertools import zip_longest
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
@@ -44,7 +41,6 @@ CONF_SECTION = "conf"
 Other sections are decoded as UTF-8.
 """
 
-_T = TypeVar("_T")
 _SECTION_LIMIT = 1 << 20
 _BETWEEN_SECTIONS = "script"  # stands for the code outside the sections
 _KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
@@ -327,9 +323,9 @@ def text_seen(sections: Mapping[str, OutputSection], name: str) -> str:
     return sections.get(name, MISSING_SECTION).text
 
 
-def read_section(
-    sections: Mapping[str, OutputSection], name: str, parse: Callable[[str], _T | None]
-) -> _T | Absent | Unread:
+def read_section[T](
+    sections: Mapping[str, OutputSection], name: str, parse: Callable[[str], T | None]
+) -> T | Absent | Unread:
     """Return the value of a section whose command fails if its subject does not exist.
 
     `parse` returns None for unexpected output.
@@ -359,9 +355,9 @@ class FramedScript:
     """The label that identifies the script in a process list."""
     topic: Topic = Topic.SYSTEM
     """What is not checked if a section fails."""
-    topics: Mapping[str, Topic | None] = field(default_factory=dict, hash=False)
+    topics: Mapping[str, Topic | None] = field(default=frozendict(), hash=False)
     """The sections with another topic. With None, the parser finds and notes the gaps itself."""
-    optional_topics: Mapping[str, Topic] = field(default_factory=dict, hash=False)
+    optional_topics: Mapping[str, Topic] = field(default=frozendict(), hash=False)
     """The same for sections that most nodes do not have. If the script ends before them, they are not named."""
     checks_basics: bool = True
     """Whether the basic tools are tested first, which takes a process for each. A frequent query avoids such tools."""

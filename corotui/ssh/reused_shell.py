@@ -10,8 +10,6 @@ builtin, so the input and the random end marker do not appear in process lists. 
 because bash writes it to disk. The shell is reused only after both end markers have arrived.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The interface of a connection to a node. Nothing in this module depends on asyncssh."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol

@@ -7,8 +7,6 @@ The reports are lines on the script's stderr, between the tools' own error messa
     SENTINEL failed nft 1 SECTION
 """
 
-from __future__ import annotations
-
 import re
 
 from corotui.cluster.gaps import FailureKind, ToolFailure

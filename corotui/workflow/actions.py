@@ -1,7 +1,5 @@
 """Plans and runs the everyday actions: standby, maintenance, move and cleanup."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

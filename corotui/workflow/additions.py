@@ -1,7 +1,5 @@
 """Tells a running monitor which nodes a change is adding, so that they raise no alarm and get their names."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from corotui.directory.directory import Directory

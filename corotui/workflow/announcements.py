@@ -1,7 +1,5 @@
 """Turns the problems of successive diagnoses into events, so that each fault has one."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import field
 

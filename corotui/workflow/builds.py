@@ -1,12 +1,9 @@
 """Plan, build, install and remove corosync packages from release archives."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState
@@ -14,6 +11,7 @@ from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.directory.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkError
+from corotui.loading import load_remaining_code
 from corotui.setup.source.archives import UnverifiedArchive, fetch_unverified
 from corotui.setup.source.build_plan import BuildPlan, BuildResult
 from corotui.setup.source.installation import INSTALL, TOOLS
@@ -47,7 +45,6 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.software import build_node, describe_build, pacemaker_conflict
 from corotui.workflow.state import InstallFailure, ProgressKind
 
-T = TypeVar("T")
 _BUILT_IS_KEPT = "Completed builds are kept and will be reused."
 
 
@@ -184,7 +181,7 @@ class Builds(Operations):
             await self.nodes.refresh_facts()
         return removed
 
-    async def _run_until_stop(
+    async def _run_until_stop[T](
         self, title: str, work: Coroutine[object, object, T], *, stopped: str = _BUILT_IS_KEPT
     ) -> T:
         """Run `work` and show its progress. `work` is cancelled on a stop request and must then clean up.
@@ -192,6 +189,7 @@ class Builds(Operations):
         Raises WorkError if the work was stopped. `stopped` is the text in the error that describes the state of the
         nodes.
         """
+        load_remaining_code()
         error = WorkError(f"{title} was stopped.", changed=stopped)
         with self.store.progress(ProgressKind.INSTALL, title):
             return await cancel_on_stop(work, self.store.stop_request, stopped=error)

@@ -1,7 +1,5 @@
 """Collects the contents of a diagnostic report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui import __version__

@@ -1,7 +1,5 @@
 """Operations that need no loaded cluster: listing all clusters, and adopting a running cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
@@ -119,7 +117,7 @@ _MAX_CONCURRENT = 8  # clusters that are queried in parallel; each may have doze
 
 async def survey(
     directories: Sequence[Path], prompter: Prompter, *, on_disk: bool = False
-) -> AsyncGenerator[ClusterOverview, None]:
+) -> AsyncGenerator[ClusterOverview]:
     """Yield each cluster's overview as soon as its nodes respond. If `on_disk` is True, include upgrade notes."""
     slots = asyncio.Semaphore(_MAX_CONCURRENT)
 

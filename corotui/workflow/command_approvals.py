@@ -1,9 +1,7 @@
 """Finds the commands of a cluster directory that still need approval, and records it. Both interfaces use this."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from corotui.classes import dataclass
 from corotui.cluster.operator_commands import (
@@ -21,9 +19,7 @@ from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.errors import RefusedError, UsageError
 from corotui.stack.pacemaker.data_loss import DataEffect
 from corotui.workflow.operations import Operations
-
-if TYPE_CHECKING:  # `status` must not load the code that changes a cluster
-    from corotui.engine.approve.approval import ChangePlan
+lazy from corotui.engine.approve.approval import ChangePlan
 
 
 @runtime_checkable

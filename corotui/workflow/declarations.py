@@ -1,7 +1,5 @@
 """Remembers the nodes that the operator has declared dead, until they answer again."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Mapping, Sequence

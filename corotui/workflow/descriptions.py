@@ -1,7 +1,5 @@
 """Reads what a service is, for its details."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from corotui.classes import dataclass

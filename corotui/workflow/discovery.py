@@ -1,7 +1,5 @@
 """Discovers a running cluster through one of its nodes, the seed. Only the seed is logged in to."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Sequence
@@ -251,7 +249,7 @@ class _HostChooser:
                 if ssh != node.ssh:
                     node = replace(node, ssh=ssh)
                     route = await find_route(node.host, ssh)
-        except (CorotuiError, OSError):
+        except CorotuiError, OSError:
             return None
         if self.is_root and route.target.user != "root":
             node = replace(node, ssh=replace(node.ssh, sudo=True))

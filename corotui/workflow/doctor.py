@@ -1,7 +1,5 @@
 """The operations that diagnose current or past faults, and that verify a fix."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence
@@ -26,6 +24,7 @@ from corotui.workflow.failed_fixes import record_failed_fix
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+lazy from corotui.workflow.past_diagnosis import diagnose_time
 
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
@@ -96,8 +95,6 @@ class Doctor(Operations):
         self.store.update(doctor=diagnosis.findings, evidence=diagnosis.evidence, diagnosis=shown)
 
     async def _explain_past(self, at: float) -> None:
-        from corotui.workflow.past_diagnosis import diagnose_time  # only a diagnosis of the past needs it
-
         async with self.store.busy("reading the nodes' logs"):
             shells = await self.shells.opening()
             findings = await diagnose_time(at, shells, self.state, self.directory, self.expected_ring)

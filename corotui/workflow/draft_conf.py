@@ -1,7 +1,5 @@
 """Compare a corosync.conf that no node has yet with the nodes of cluster.toml. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import ip_address
 

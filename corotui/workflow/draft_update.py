@@ -1,7 +1,5 @@
 """Keep a corosync.conf that no node has yet in line with the nodes of cluster.toml. No I/O."""
 
-from __future__ import annotations
-
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.edit import add_listed_node, remove_listed_node, rename_listed_node, set_option
 from corotui.errors import UsageError

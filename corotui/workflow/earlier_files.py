@@ -3,8 +3,6 @@
 The files may contain the authkey, so the backup is a file with mode 0600 and is not stored in state.db.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Edit cluster.toml, corosync.conf and the plan options. Changes are saved immediately."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Makes one diagnosis of the live cluster, for the doctor and for the monitor alike."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,12 +1,9 @@
 """Remembers the fixes that have failed, so that the doctor does not offer them again while nothing has changed."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy
@@ -16,9 +13,7 @@ from corotui.diagnosis.doctor.advise.failed_fixes import FailedFix, only_starts_
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
-
-if TYPE_CHECKING:
-    from corotui.engine.outcome import Outcome
+lazy from corotui.engine.outcome import Outcome
 
 _FILE = "failed-fixes.json"
 _MAX_AGE = 3600.0  # seconds; the logs do not show every correction

@@ -1,7 +1,5 @@
 """Plans, runs and ends failover tests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

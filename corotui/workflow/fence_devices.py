@@ -1,7 +1,5 @@
 """Plans and runs changes to fencing: the installation of an agent, and the addition and removal of devices."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

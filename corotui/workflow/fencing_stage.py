@@ -1,20 +1,13 @@
 """Derives from the workflow state how far the set-up of fencing has come. No I/O."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
-from typing import TYPE_CHECKING
 
 from corotui.monitor.overview.model import unfenceable_nodes
 from corotui.stack.pacemaker.fencing import fenceable_newcomers
 from corotui.stack.power.matrix import PowerReason
 from corotui.workflow.state import WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.review.model import LastTest
-
-if TYPE_CHECKING:
-    from corotui.stack.pacemaker.cib import Cib, FenceDevice
+lazy from corotui.diagnosis.review.model import Component, LastTest
+lazy from corotui.stack.pacemaker.cib import Cib, FenceDevice
 
 
 class FencingStage(Enum):
@@ -80,8 +73,6 @@ def last_fencings(state: WorkflowState) -> dict[str, LastTest]:
     """Return the failover test that last reset each node, according to the last review."""
     if state.review is None:
         return {}
-    from corotui.diagnosis.review.model import Component  # every command imports this module, but few need a review
-
     tests = {}
     for outcome in state.review.outcomes:
         if outcome.last_test is not None and outcome.failure.component is Component.NODE:

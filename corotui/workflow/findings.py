@@ -1,7 +1,5 @@
 """Derive the possible links and the findings for each step from the facts of the nodes. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

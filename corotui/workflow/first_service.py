@@ -1,7 +1,5 @@
 """What a new cluster with Pacemaker lacks until a floating address has moved and answers. No I/O."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from itertools import islice
 

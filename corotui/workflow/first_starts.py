@@ -1,7 +1,5 @@
 """Decides which nodes have yet to pass the set-up, and which are members already. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

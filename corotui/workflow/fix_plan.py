@@ -1,7 +1,5 @@
 """The plan of a change that runs remedies or installs packages, optionally followed by rollouts. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import field, fields, replace
 from enum import Enum, auto
@@ -52,7 +50,7 @@ class FixPlan:
     """The findings that will be fixed."""
     remedy_impact: Impact = NO_IMPACT
     """The impact of the remedies, excluding the start and the rollout that follow them."""
-    installs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    installs: Mapping[str, tuple[str, ...]] = frozendict()
     """The nodes that will get a package, by package."""
     proposed_conf: bytes | None = None
     """The corosync.conf that will be written to the cluster directory, or None if the file already exists."""
@@ -65,7 +63,7 @@ class FixPlan:
     """The plan as sentences. Empty if there is nothing to do."""
     commands: tuple[tuple[str, str], ...] = ()
     """The (node, command) pairs of remedies and installations, as far as they are known in advance."""
-    observed: Fingerprint = field(default_factory=dict)
+    observed: Fingerprint = frozendict()
     """The state of the directory and of the affected nodes when the plan was made."""
     refusals: tuple[Refusal, ...] = ()
     """The failed checks of the remedies, or the errors of the setup steps that this plan does not fix."""

@@ -1,7 +1,5 @@
 """Plans and runs the preparations for a rollout: fixing findings and installing missing packages."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence

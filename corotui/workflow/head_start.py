@@ -1,7 +1,5 @@
 """Sends the doctor's first queries before its checks are loaded. On a healthy cluster, both take about as long."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

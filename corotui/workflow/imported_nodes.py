@@ -1,7 +1,5 @@
 """Matches nodelist entries to machines, and derives the SSH address of a node that another tool added. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import count

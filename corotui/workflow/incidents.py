@@ -1,7 +1,5 @@
 """Find past incidents in the nodes' logs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence

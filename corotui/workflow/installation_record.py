@@ -1,7 +1,5 @@
 """Keeps the progress and the result of an installation or a build in the cluster directory, for other consoles."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json
@@ -55,7 +53,7 @@ class InstallationRecord:
     title: str = "Installing"
     steps: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
-    cells: Mapping[str, Mapping[str, ProgressCell]] = field(default_factory=dict)
+    cells: Mapping[str, Mapping[str, ProgressCell]] = frozendict()
     waiting: Waiting | None = None
     log: tuple[CommandOutput, ...] = ()
     """The last lines that the nodes have printed."""

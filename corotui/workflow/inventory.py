@@ -1,7 +1,5 @@
 """Reads an Ansible inventory by running `ansible-inventory`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Judges the nodes' firewalls for exactly the selected links, from their rules and the probe together. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Select the cluster's links and generate the corosync.conf for them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
@@ -260,8 +258,8 @@ def _with_links(state: WorkflowState, wanted: Mapping[int, LinkProposal]) -> byt
         unames.append(state.facts[known].hostname if known else "")
     edited = edit.set_links(document, addresses).document
     # Pacemaker names a node without a `name` by its first address, which may change here. Several links need names.
-    names = list(map(pacemaker_name, nodes, unames))
-    new_names = list(map(pacemaker_name, conf_nodes(edited), unames))
+    names = list(map(pacemaker_name, nodes, unames, strict=False))
+    new_names = list(map(pacemaker_name, conf_nodes(edited), unames, strict=False))
     gets_several_links = len(present) <= 1 < len(wanted)
     if names != new_names or gets_several_links:
         edited = edit.name_nodes(edited, names).document

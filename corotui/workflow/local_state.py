@@ -1,7 +1,5 @@
 """Keeps the workflow state in sync with the cluster directory's files and journal, and recomputes the findings."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress
@@ -15,6 +13,11 @@ from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.state import JournalStatus, NodeStatus, StateChanges, WorkflowState
 from corotui.workflow.state_store import StateStore
+lazy from corotui.changes.failover_test.record import has_unfinished_test
+lazy from corotui.engine.record.generations import GenerationStore, describe_no_earlier_conf
+lazy from corotui.engine.record.journal import Journal, describe_lost_journal, interrupted_rollout
+lazy from corotui.workflow.findings import evaluate_state
+lazy from corotui.workflow.reboot_status import read_reboot_status
 
 
 class LocalState:
@@ -84,12 +87,6 @@ class LocalState:
 
     def read_journal(self) -> JournalStatus:
         """Return the journal's status: whether a rollout was interrupted, and whether a generation can be restored."""
-        # Imported here because the console's first screen does not need the journal.
-        from corotui.changes.failover_test.record import has_unfinished_test
-        from corotui.engine.record.generations import describe_no_earlier_conf
-        from corotui.engine.record.journal import describe_lost_journal, interrupted_rollout
-        from corotui.workflow.reboot_status import read_reboot_status
-
         interrupted = interrupted_rollout(self._directory)
         return {
             "interrupted": interrupted,
@@ -126,11 +123,6 @@ class LocalState:
                 return
 
     def _derive(self, state: WorkflowState) -> StateChanges:
-        # Imported here because the console's first screen does not need the checks.
-        from corotui.engine.record.generations import GenerationStore
-        from corotui.engine.record.journal import Journal
-        from corotui.workflow.findings import evaluate_state
-
         known_digests: Collection[str] = ()
         with suppress(CorotuiError), Journal(self._directory) as journal:  # `read_journal` reports a lost journal
             known_digests = GenerationStore(self._directory, journal).digests()

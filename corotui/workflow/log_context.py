@@ -1,12 +1,9 @@
 """Reads the lines that all programs have logged around a problem."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import field
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent
@@ -21,10 +18,8 @@ from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-
-if TYPE_CHECKING:  # `why` does not load the doctor
-    from corotui.stack.pacemaker.cib import Cib
-    from corotui.workflow.examiner import Examiner
+lazy from corotui.stack.pacemaker.cib import Cib
+lazy from corotui.workflow.examiner import Examiner
 
 
 @dataclass

@@ -1,7 +1,5 @@
 """Add the fencings, reboots, outages and fixes in the nodes' logs to the events from monitoring."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import time
@@ -24,6 +22,8 @@ from corotui.monitor.suspensions import Gaps
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+lazy from corotui.diagnosis.incidents.cluster_events import logged_events
+lazy from corotui.diagnosis.incidents.live import collect_logs, seconds_ahead
 
 MAX_RING_EVENTS = 500
 """The number of cluster events that are kept in the state."""
@@ -50,10 +50,6 @@ class LogEventReader(Operations):
 
         With `nodes`, only these nodes are read, and only briefly.
         """
-        # The overview shows the services sooner without these modules.
-        from corotui.diagnosis.incidents.cluster_events import logged_events
-        from corotui.diagnosis.incidents.live import collect_logs, seconds_ahead
-
         shells = await self.shells.open(nodes)
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
         logs = await collect_logs(shells, since, names, timeout=_LIVE_TIMEOUT if nodes else None, purpose=Purpose.POLL)
@@ -72,7 +68,7 @@ class LogEventReader(Operations):
         """Return the events from before monitoring started at `until`. The result is empty if no log is readable."""
         try:
             since = await asyncio.to_thread(self._last_monitored, until)
-        except (CorotuiError, sqlite3.Error):
+        except CorotuiError, sqlite3.Error:
             return LoggedEvents()  # `recording` reports an unreadable history
         found = await self.try_read(since)
         return replace(found, events=tuple(event for event in found.events if event.at < until))
@@ -123,8 +119,8 @@ class LiveLogEvents:
         self._held_at: float | None = None
 
     async def added_to(
-        self, changes: AsyncGenerator[Ring | RingEvent, None], longest_pause: float
-    ) -> AsyncGenerator[Ring | RingEvent, None]:
+        self, changes: AsyncGenerator[Ring | RingEvent], longest_pause: float
+    ) -> AsyncGenerator[Ring | RingEvent]:
         """Yield the changes and the events from the logs.
 
         Monitoring counts as interrupted if no node responds for `longest_pause` seconds.

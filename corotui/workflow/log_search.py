@@ -1,7 +1,5 @@
 """The second tier of a diagnosis: the search of the nodes' logs for incidents and changes, if there is a reason."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 A membership change is proposed for cluster.toml and corosync.conf together. Both files are written at rollout.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Findings about changes that a node or the cluster directory has missed."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Creates the cluster directory of a running cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.directory.directory import Directory

@@ -1,7 +1,5 @@
 """Names for nodes that were given by address, and selection of the nodes that are new to a cluster. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, replace

@@ -1,11 +1,8 @@
 """Determine and run the action that the Enter key triggers at each setup step."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from enum import StrEnum
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.destination import is_named_by_address
@@ -16,9 +13,7 @@ from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_
 from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import PREPARATION_STEPS, link_warnings, open_step_before, step_status
-
-if TYPE_CHECKING:
-    from corotui.workflow.workflow import Workflow
+lazy from corotui.workflow.workflow import Workflow
 
 
 class NextActionKind(StrEnum):

@@ -1,14 +1,11 @@
 """The SSH connections of a workflow. Each is opened on first use and kept until its node changes in cluster.toml."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.changes.config.members import MemberRegistry
 from corotui.cluster.events import Connection, Event, EventSink, NodeState
@@ -22,9 +19,7 @@ from corotui.ssh.fanout import Shells, on_each
 from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
 from corotui.workflow.state_store import StateStore
-
-if TYPE_CHECKING:
-    from corotui.engine.record.recorder import Recorder
+lazy from corotui.engine.record.recorder import Recorder, locked
 
 _ERROR_CACHE_TIME = 10.0
 """Seconds for which a node's connection error is cached."""
@@ -100,9 +95,6 @@ class NodeShells:
         Other operators see `step` as the reason. Unreachable nodes are not locked; any work on them fails anyway.
         Raises LockedError if another process holds a lock.
         """
-        # Imported here because the console's first screen does not need the journal.
-        from corotui.engine.record.recorder import locked
-
         shells = await self.open(names)
         async with locked(self.site(shells), step, shells.ok, is_optional=is_optional) as recorder:
             yield recorder

@@ -1,7 +1,5 @@
 """Operations on nodes before a rollout: connect, gather facts and probe the links."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence
@@ -31,6 +29,7 @@ from corotui.workflow.probe_paths import paths_to_probe
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import ProgressKind
 from corotui.workflow.step_status import needs_probe
+lazy from corotui.workflow.package_checks import check_installation
 
 _SHORT_TIMEOUT = 2.0
 """The shorter network probe timeout, in seconds, used if a command already hung while facts were gathered."""
@@ -102,8 +101,6 @@ class Nodes(Operations):
             return
         if not again and all(map(_can_install, nodes.values())):
             return
-        from corotui.workflow.package_checks import check_installation  # a running cluster does not need it
-
         self.store.update(checking_packages=True)
         try:
             checks = await check_installation(state, await self.shells.open(list(nodes)))

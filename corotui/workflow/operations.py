@@ -1,7 +1,5 @@
 """The base class of the groups of operations that `Workflow` wires together."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.conf.version import Version
 from corotui.monitor.expected import ExpectedRing, expected_ring

@@ -1,7 +1,5 @@
 """Gives a plan access to the directory's history and to the qnetd host."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from corotui.cluster.model import Cluster

@@ -1,7 +1,5 @@
 """Checks that the nodes' package managers can install what the set-up needs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

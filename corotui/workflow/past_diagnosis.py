@@ -1,7 +1,5 @@
 """`doctor --at`: the faults around a past time, from the history and the nodes' logs."""
 
-from __future__ import annotations
-
 import asyncio
 
 from corotui.cluster.finding import Finding

@@ -3,8 +3,6 @@
 The node that the operator named is called the seed, and the other nodes are its peers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import fields, replace

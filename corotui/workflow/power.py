@@ -1,7 +1,5 @@
 """Queries the cluster's fence devices for the power state of the nodes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """What a probe of the selected links tests, and whether the last probe still holds. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Adds a node to a Proxmox VE cluster with `pvecm add`, and imports the result into the cluster directory."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Imports the nodes' corosync.conf into the cluster directory, and updates cluster.toml to match its nodelist."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Add and remove a quorum device, in an order that preserves quorum."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

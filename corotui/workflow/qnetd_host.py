@@ -1,7 +1,5 @@
 """Examines the qnetd host for the doctor, if that is possible without a prompt."""
 
-from __future__ import annotations
-
 import asyncio
 
 from corotui.cluster.model import Cluster, Node, host_fault

@@ -1,18 +1,14 @@
 """Reads the status of the unfinished reboot from the journal, whichever process runs or ran that reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from corotui.cluster.events import ProgressState, StepChanged
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal, JournalEntry, RunRecord, RunState, is_in_progress
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
-
-if TYPE_CHECKING:
-    from corotui.changes.reboot.record import RebootRecord
-    from corotui.engine.cycle.model import NodeCycle
+lazy from corotui.changes.reboot.model import RebootPlan, RebootStep
+lazy from corotui.changes.reboot.record import RebootRecord, read_reboot
+lazy from corotui.engine.cycle.model import NodeCycle
 
 _UNEXPLAINED = "corotui ended unexpectedly."
 
@@ -28,10 +24,6 @@ def read_reboot_status(directory: Directory) -> RebootStatus | None:
 
 def reboot_status(run: RunRecord, entries: Sequence[JournalEntry], *, is_running: bool) -> RebootStatus | None:
     """Return the status of a run with these entries, or None if the run is not a reboot."""
-    # Imported here because most commands never find an unfinished change.
-    from corotui.changes.reboot.model import RebootPlan, RebootStep
-    from corotui.changes.reboot.record import read_reboot
-
     record = read_reboot(run.plan)
     if record is None:
         return None

@@ -1,7 +1,5 @@
 """Plans, runs and continues rolling reboots."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finishes, rolls back or abandons an interrupted change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Reviews the resilience of the running cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Mapping

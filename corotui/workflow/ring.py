@@ -1,7 +1,5 @@
 """Monitor the cluster, record its history, and follow the rollouts of other corotui processes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
@@ -105,8 +103,8 @@ class WatchedRing(Operations):
         return with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
 
     async def _with_checks(
-        self, changes: AsyncGenerator[Ring | RingEvent, None], shell: OpenShell, stability: StabilityWatch
-    ) -> AsyncGenerator[Ring | RingEvent, None]:
+        self, changes: AsyncGenerator[Ring | RingEvent], shell: OpenShell, stability: StabilityWatch
+    ) -> AsyncGenerator[Ring | RingEvent]:
         """Yield the changes with the results of the services' checks, and the events of those."""
         approved = partial(is_approved, self.directory.path)
         checks = CheckWatch(self.state.cluster.services, approved, shell, self._bugs)
@@ -129,7 +127,7 @@ class WatchedRing(Operations):
         tracker: ChangeTracker,
         stability: StabilityWatch,
         unasked: UnaskedDiagnosis,
-    ) -> AsyncGenerator[Ring | RingEvent, None]:
+    ) -> AsyncGenerator[Ring | RingEvent]:
         """Yield cluster states and events until the generator is closed, and store them in the workflow state.
 
         `interval` is the polling interval in seconds. `record` also writes them to the directory's history. The other
@@ -195,7 +193,7 @@ class WatchedRing(Operations):
                     self.store.update(ring_events=(*self.state.ring_events, change)[-MAX_RING_EVENTS:])
                 yield change
 
-    async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent, None]:
+    async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent]:
         """Yield cluster states and events until the generator is closed, even if the cluster directory changes.
 
         If the nodes or corosync.conf change, the watch restarts. It first waits for the operation that changes them to
@@ -214,7 +212,7 @@ class WatchedRing(Operations):
                     release_memory()
                     collect_at = time.monotonic() + _COLLECTION
 
-    async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent, None]:
+    async def _restarting_changes(self, interval: float, *, record: bool) -> AsyncGenerator[Ring | RingEvent]:
         tracker = ChangeTracker(patient=True, interval=interval)
         stored = await asyncio.to_thread(recent_past, self.directory, RECENT)
         stability = StabilityWatch(WEEK if record or not self.directory.is_saved else RECENT, stored, interval)
@@ -277,7 +275,7 @@ class WatchedRing(Operations):
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
+    async def logged_lines(self) -> AsyncGenerator[LoggedLine]:
         """Yield the recent cluster log lines of all nodes and then every new line, until the generator is closed."""
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:

@@ -1,7 +1,5 @@
 """Plans and runs transactional changes: configuration rollouts, restarts, upgrades and authkey rotations."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The workflow data that persists in state.db between sessions: the step, links, facts and undo history."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

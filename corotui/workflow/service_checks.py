@@ -1,7 +1,5 @@
 """Tries, saves and approves the checks of the services."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.check_text import check_fault
 from corotui.cluster.operator_commands import CommandKind, OperatorCommand

@@ -1,7 +1,5 @@
 """Selects the findings that must be fixed, and the packages that must be installed, before a rollout. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from corotui.cluster.finding import (

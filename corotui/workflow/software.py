@@ -1,7 +1,5 @@
 """What keeps corosync from being installed as chosen, and the sentences that announce a build. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from enum import Enum, auto
 

@@ -1,39 +1,36 @@
 """The immutable workflow state, from which the console and the command line render everything."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final, TypedDict
+from typing import Final, TypedDict
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Connection, ProgressState, StepAdvanced, StepChanged, Waiting
 from corotui.cluster.finding import COROSYNC_MISSING, RUNNING_CLUSTER, SAMPLE_RUNNING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions
-
-if TYPE_CHECKING:  # these imports would slow down the console's startup
-    from corotui.changes.actions.address_reach import Reach
-    from corotui.changes.config.members import MemberRecord, PendingChange
-    from corotui.changes.config.model import Plan
-    from corotui.changes.failover_test.record import FailoverRecord
-    from corotui.cluster.finding import Finding
-    from corotui.cluster.model import Cluster, Install
-    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-    from corotui.diagnosis.doctor.guidance import Diagnosis
-    from corotui.diagnosis.incidents.model import IncidentReport
-    from corotui.diagnosis.review.model import Review
-    from corotui.engine.cycle.model import ServiceMove
-    from corotui.engine.outcome import Outcome
-    from corotui.engine.record.journal import RunState
-    from corotui.errors import CorotuiError
-    from corotui.monitor.model import Ring, RingEvent
-    from corotui.setup.network.model import LinkProposal
-    from corotui.setup.network.probe_report import ProbeReport
-    from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
-    from corotui.stack.power.matrix import PowerMatrix
-    from corotui.workflow.earlier_files import Files
+lazy from corotui.changes.actions.address_reach import Reach
+lazy from corotui.changes.config.members import MemberRecord, PendingChange
+lazy from corotui.changes.config.model import Plan
+lazy from corotui.changes.failover_test.record import FailoverRecord
+lazy from corotui.cluster.finding import Finding
+lazy from corotui.cluster.model import Cluster, Install
+lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+lazy from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.diagnosis.incidents.model import IncidentReport
+lazy from corotui.diagnosis.review.model import Review
+lazy from corotui.engine.cycle.model import ServiceMove
+lazy from corotui.engine.outcome import Outcome
+lazy from corotui.engine.record.journal import RunState
+lazy from corotui.errors import CorotuiError
+lazy from corotui.monitor.model import Ring, RingEvent
+lazy from corotui.setup.network.model import LinkProposal
+lazy from corotui.setup.network.probe_report import ProbeReport
+lazy from corotui.setup.source.replacement import nodes_to_build_for
+lazy from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
+lazy from corotui.stack.power.matrix import PowerMatrix
+lazy from corotui.workflow.earlier_files import Files
 
 
 class Step(StrEnum):
@@ -82,7 +79,7 @@ class StepStatus:
     state: StepState
     summary: str = ""
     """A summary of the step in up to about 40 characters, such as "3 of 3 nodes connected"."""
-    blockers: tuple[Finding, ...] = ()
+    blockers: "tuple[Finding, ...]" = ()
     """The findings that must be fixed before the next step."""
     is_passable: bool = False
     """True if the setup may continue: the step is done, or what it lacks cannot be tested or is only a warning."""
@@ -98,11 +95,11 @@ class NodeStatus:
     """State of the SSH connection."""
     error: str = ""
     """The message of the last failure on this node; empty if there was none."""
-    facts: NodeFacts | None = None
+    facts: "NodeFacts | None" = None
     """The most recent facts; None until the node is queried. `facts.taken_at` shows their age."""
     live: bool = False
     """Whether `facts` were gathered in this session; False if they were loaded from state.db."""
-    failure: CorotuiError | None = None
+    failure: "CorotuiError | None" = None
     """The error of the last connection attempt or query, or None if that attempt succeeded. Losing the connection later
     does not set this field."""
 
@@ -154,9 +151,9 @@ class Progress:
     """The step names in order, which are the rows of the table."""
     nodes: tuple[str, ...]
     """The node names, which are the columns of the table."""
-    cells: Mapping[str, Mapping[str, ProgressCell]] = field(default_factory=dict)
+    cells: Mapping[str, Mapping[str, ProgressCell]] = frozendict()
     """The cells by step and node. The node name "" represents the step as a whole."""
-    limits: Mapping[str, float] = field(default_factory=dict)
+    limits: Mapping[str, float] = frozendict()
     """The timeout of each step, in seconds."""
     running: bool = False
     """Whether the work is in progress."""
@@ -166,7 +163,7 @@ class Progress:
     """Whether this process does the work. If False, this process follows the journal of another corotui process."""
     operator: str = ""
     """The user@host that runs the corotui process being followed; empty if this process does the work."""
-    result: RunState | None = None
+    result: "RunState | None" = None
     """The final state that another corotui process recorded for its run. None if the run has not ended or belongs to
     this process."""
     waiting: Waiting | None = None
@@ -202,8 +199,8 @@ class Progress:
 class InstallFailure:
     """A download, build or installation that has failed."""
 
-    error: CorotuiError
-    install: Install
+    error: "CorotuiError"
+    install: "Install"
     """The settings with which the work ran."""
     at: float
     """When the work ended, in Unix seconds."""
@@ -217,9 +214,9 @@ class NodeRebootStatus:
 
     name: str
     pacemaker_name: str = ""
-    cells: Mapping[str, ProgressCell] = field(default_factory=dict)
+    cells: Mapping[str, ProgressCell] = frozendict()
     """The steps that have begun, by name."""
-    moves: tuple[ServiceMove, ...] = ()
+    moves: "tuple[ServiceMove, ...]" = ()
     """The interruptions of services that the plan has announced for the node."""
     is_out: bool = False
     """True if the reboot has put the node in standby or stopped it."""
@@ -261,7 +258,7 @@ class RebootStatus:
 class AddressMove:
     """The last move of a new cluster's first address."""
 
-    address: IpAddress
+    address: "IpAddress"
     node: str
     """The node that should have the address now, by its name in cluster.toml."""
     at: float
@@ -272,7 +269,7 @@ class AddressCheck:
     """A test of whether other nodes reach the first address after a move."""
 
     move: AddressMove
-    reach: Reach | None = None
+    reach: "Reach | None" = None
     """The result, or None while the test is running."""
 
 
@@ -280,7 +277,7 @@ class AddressCheck:
 class PowerCheck:
     """The result of querying the fence devices."""
 
-    matrix: PowerMatrix
+    matrix: "PowerMatrix"
     taken_at: float
     """When the queries ended, in Unix seconds."""
     members: tuple[str, ...] = ()
@@ -297,11 +294,11 @@ class MemberEdit:
     """The new cluster.toml."""
     conf: bytes | None
     """The new corosync.conf; None if the directory has none."""
-    before: Files
+    before: "Files"
     """cluster.toml and corosync.conf as they were when the change was proposed."""
     notes: tuple[str, ...] = ()
     """Messages about other changes to corosync.conf that the membership change involves."""
-    removed: tuple[MemberRecord, ...] = ()
+    removed: "tuple[MemberRecord, ...]" = ()
     """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
     added: tuple[str, ...] = ()
     """The names of the nodes to add."""
@@ -313,7 +310,7 @@ class MemberEdit:
 class WorkflowState:
     """The state that the console renders. Instances are never mutated; each change creates a new instance."""
 
-    cluster: Cluster
+    cluster: "Cluster"
     """The cluster as cluster.toml describes it."""
     directory: str
     """Path of the cluster directory."""
@@ -323,41 +320,41 @@ class WorkflowState:
     """Status of the cluster's steps in the order of `Step`, derived from the other fields by `step_status`."""
     nodes: tuple[NodeStatus, ...]
     """The nodes, in the order of cluster.toml."""
-    links: tuple[LinkProposal, ...] = ()
+    links: "tuple[LinkProposal, ...]" = ()
     """Subnets that could carry a link, derived from the facts of all nodes."""
-    chosen_links: tuple[IpNetwork, ...] = ()
+    chosen_links: "tuple[IpNetwork, ...]" = ()
     """The networks of the links that the operator chose and that are not in corosync.conf yet.
 
     If empty, the links in corosync.conf are used, or the recommended links if there is no file.
     """
-    conf_links: Mapping[int, LinkProposal] = field(default_factory=dict)
+    conf_links: "Mapping[int, LinkProposal]" = frozendict()
     """The links in corosync.conf by link number, with the configured node addresses."""
     conf: bytes | None = None
     """The directory's corosync.conf; None if it does not exist yet."""
     proposed_conf: bytes | None = None
     """The corosync.conf that was generated from the selected links and is not saved yet."""
-    plan: Plan | None = None
+    plan: "Plan | None" = None
     """The rollout plan; None until a plan is made."""
     progress: Progress | None = None
     """The progress of the running work, or of the last work that ended."""
-    ring: Ring | None = None
+    ring: "Ring | None" = None
     """The last observed cluster state; None until the nodes are queried."""
     was_formed: bool = False
     """Keeps `is_formed` true after the nodes have stopped."""
-    review: Review | None = None
+    review: "Review | None" = None
     """The latest resilience review, or None if there has been none."""
     power: PowerCheck | None = None
     """The last result of querying the fence devices, or None if there has been none."""
     address_check: AddressCheck | None = None
-    doctor: tuple[Finding, ...] | None = None
+    doctor: "tuple[Finding, ...] | None" = None
     """The doctor's findings, most likely cause first; None until the doctor has run."""
-    diagnosis: Diagnosis | None = None
+    diagnosis: "Diagnosis | None" = None
     """The latest diagnosis of the present, requested or not. None after its symptoms have ended."""
     was_fix_preparation: bool = False
     """True if the last fix has started a node whose fencing its plan announced, so that the start must be repeated."""
-    evidence: tuple[NodeEvidence, ...] = ()
+    evidence: "tuple[NodeEvidence, ...]" = ()
     """The evidence for the doctor's findings, by node."""
-    incidents: IncidentReport | None = None
+    incidents: "IncidentReport | None" = None
     """The past incidents in the nodes' logs; None until the logs have been read."""
     busy: str = ""
     """A description of the running operation, such as "connecting"; empty if idle."""
@@ -365,9 +362,9 @@ class WorkflowState:
     """When the running operation began, in Unix seconds."""
     error: str = ""
     """The message of the last refusal or failure; empty if there was none."""
-    findings_by_step: Mapping[Step, tuple[Finding, ...]] = field(default_factory=dict)
+    findings_by_step: "Mapping[Step, tuple[Finding, ...]]" = frozendict()
     """The findings about nodes and files, grouped by the step that handles them."""
-    probe: ProbeReport | None = None
+    probe: "ProbeReport | None" = None
     """The result of the last network probe; None if the links, ports or transport have changed since."""
     checking: frozenset[str] = frozenset()
     """The nodes whose facts are being gathered and evaluated."""
@@ -379,17 +376,17 @@ class WorkflowState:
     """True if the corosync.conf of a new cluster lists other machines than cluster.toml."""
     ignored_codes: frozenset[str] = frozenset()
     """The codes of the blocking findings that the operator has chosen to pass. They still prevent a step's tick."""
-    outcome: Outcome | None = None
+    outcome: "Outcome | None" = None
     """The result of the last rollout, recovery or restore; None if none has run or the last one raised an error."""
     plan_options: PlanOptions = DEFAULT_OPTIONS
     """The operator's choices for the next plan."""
-    ring_events: tuple[RingEvent, ...] = ()
+    ring_events: "tuple[RingEvent, ...]" = ()
     """The cluster events, oldest first."""
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
     is_test_interrupted: bool = False
     """True if `interrupted` names a failover test, which a recovery ends instead of finishing it."""
-    failover: FailoverRecord | None = None
+    failover: "FailoverRecord | None" = None
     """The failover test that is running in any process, or that was shown last."""
     reboot: RebootStatus | None = None
     """The rolling reboot that is running in any process or was interrupted; None if there is none."""
@@ -403,7 +400,7 @@ class WorkflowState:
     """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
     ssh_optional: tuple[str, ...] = ()
     """The other nodes, if corotui runs on a node without a cluster directory. SSH between nodes is often not set up."""
-    pending_changes: tuple[PendingChange, ...] = ()
+    pending_changes: "tuple[PendingChange, ...]" = ()
     """The configuration changes that skipped nodes have not received, as of the last plan."""
     install_failure: InstallFailure | None = None
     """How the last installation failed. Unlike `error`, it outlasts other operations. See `failed_install`."""
@@ -502,8 +499,6 @@ class WorkflowState:
         """Names of the nodes on which corosync will be installed or replaced."""
         if self.cluster.install.method is not InstallMethod.SOURCE or not self.facts:
             return self.nodes_without_corosync
-        from corotui.setup.source.replacement import nodes_to_build_for  # the console opens sooner without the manifest
-
         return nodes_to_build_for(self.facts, self.cluster.install)
 
     @property
@@ -619,50 +614,50 @@ class JournalStatus(TypedDict):
 class StateChanges(TypedDict, total=False):
     """The fields of WorkflowState that an update can replace: all except the derived `steps`."""
 
-    cluster: Cluster
+    cluster: "Cluster"
     directory: str
     step: Step
     nodes: tuple[NodeStatus, ...]
-    links: tuple[LinkProposal, ...]
-    chosen_links: tuple[IpNetwork, ...]
-    conf_links: Mapping[int, LinkProposal]
+    links: "tuple[LinkProposal, ...]"
+    chosen_links: "tuple[IpNetwork, ...]"
+    conf_links: "Mapping[int, LinkProposal]"
     conf: bytes | None
     proposed_conf: bytes | None
-    plan: Plan | None
+    plan: "Plan | None"
     progress: Progress | None
-    ring: Ring | None
+    ring: "Ring | None"
     was_formed: bool
-    review: Review | None
+    review: "Review | None"
     power: PowerCheck | None
     address_check: AddressCheck | None
-    doctor: tuple[Finding, ...] | None
-    diagnosis: Diagnosis | None
+    doctor: "tuple[Finding, ...] | None"
+    diagnosis: "Diagnosis | None"
     was_fix_preparation: bool
-    evidence: tuple[NodeEvidence, ...]
-    incidents: IncidentReport | None
+    evidence: "tuple[NodeEvidence, ...]"
+    incidents: "IncidentReport | None"
     busy: str
     busy_since: float | None
     error: str
-    findings_by_step: Mapping[Step, tuple[Finding, ...]]
-    probe: ProbeReport | None
+    findings_by_step: "Mapping[Step, tuple[Finding, ...]]"
+    probe: "ProbeReport | None"
     checking: frozenset[str]
     checking_packages: bool
     new_nodes: tuple[str, ...]
     has_outdated_nodelist: bool
     ignored_codes: frozenset[str]
-    outcome: Outcome | None
+    outcome: "Outcome | None"
     plan_options: PlanOptions
-    ring_events: tuple[RingEvent, ...]
+    ring_events: "tuple[RingEvent, ...]"
     interrupted: str
     is_test_interrupted: bool
-    failover: FailoverRecord | None
+    failover: "FailoverRecord | None"
     reboot: RebootStatus | None
     lost_journal: str
     no_earlier_conf: str
     member_edit: MemberEdit | None
     without: tuple[str, ...]
     ssh_optional: tuple[str, ...]
-    pending_changes: tuple[PendingChange, ...]
+    pending_changes: "tuple[PendingChange, ...]"
     install_failure: InstallFailure | None
 
 
@@ -671,6 +666,6 @@ class NodeChanges(TypedDict, total=False):
 
     connection: Connection
     error: str
-    facts: NodeFacts | None
+    facts: "NodeFacts | None"
     live: bool
-    failure: CorotuiError | None
+    failure: "CorotuiError | None"

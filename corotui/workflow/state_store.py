@@ -1,7 +1,5 @@
 """Holds the workflow state, notifies its subscribers, and runs one operation at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Queries the state of the cluster once."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace
@@ -26,6 +24,8 @@ from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+lazy from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes
+lazy from corotui.monitor.history.store import latest_events, recent_past
 
 
 @dataclass
@@ -82,15 +82,9 @@ class StatusQuery(Operations):
         """Return the causes that a console or `watch` has diagnosed in the last `look_back` seconds, if they last."""
         if ring.healthy or not self.directory.history_db.exists():
             return []
-        # A healthy cluster never needs these.
-        from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes
-        from corotui.monitor.history.store import latest_events
-
         return recorded_causes(latest_events(self.directory, time.time() - look_back), ring)
 
     def _stored_past(self, age: float) -> RingPast:
         if not self.directory.history_db.exists():
             return RingPast()
-        from corotui.monitor.history.store import recent_past  # most calls have no history, and start sooner
-
         return recent_past(self.directory, age)

@@ -1,7 +1,5 @@
 """Decides whether each setup step is done. The console, `check`, `plan` and `apply` all use this. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -12,6 +10,7 @@ from corotui.cluster.phrasing import format_count, format_list
 from corotui.errors import AuthenticationError
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import ProgressKind, Step, StepState, StepStatus, WorkflowState
+lazy from corotui.setup.prerequisites.table import PREREQUISITES
 
 PREPARATION_STEPS = (Step.NODES, Step.PREREQUISITES, Step.SOFTWARE, Step.NETWORK, Step.CONFIGURATION)
 """The steps that a rollout requires before it starts a node for the first time."""
@@ -135,10 +134,6 @@ def _prerequisites(state: WorkflowState) -> _Result:
 
 def untested_prerequisites(state: WorkflowState) -> list[str]:
     """Return the titles of the prerequisites that could not be checked on some node."""
-    from corotui.setup.prerequisites.table import (
-        PREREQUISITES,  # `status` and the console's first screen do not need it
-    )
-
     return [check.title for check in PREREQUISITES if None in map(check.observe, state.facts.values())]
 
 

@@ -1,7 +1,5 @@
 """Adds what the monitor has diagnosed at the time to the incidents from the logs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

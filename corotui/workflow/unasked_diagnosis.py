@@ -5,8 +5,6 @@ only the connections that the monitor has. So it does not examine the qnetd host
 agent, and does not search the logs of a node whose tools have timed out.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator
@@ -14,7 +12,6 @@ from contextlib import aclosing
 from dataclasses import field
 from importlib import import_module
 from math import inf
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ignore_event
@@ -27,10 +24,11 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.model import RECENT as LAST_HOUR
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.doctor.guidance import Diagnosis
-    from corotui.workflow.announcements import Announcements
+lazy from corotui.diagnosis.doctor.assess.incidents import RECENT
+lazy from corotui.diagnosis.doctor.examine import Agents
+lazy from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.workflow.announcements import Announcements
+lazy from corotui.workflow.examiner import Examiner
 
 _WORK = "the automatic diagnosis"
 
@@ -47,10 +45,10 @@ class UnaskedDiagnosis(Operations):
     _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
     """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
     _healthy_at: float = field(default=-inf, init=False)
-    _seen: Diagnosis | None = field(default=None, init=False)
-    _announcements: Announcements | None = field(default=None, init=False)
+    _seen: "Diagnosis | None" = field(default=None, init=False)
+    _announcements: "Announcements | None" = field(default=None, init=False)
 
-    async def added_to(self, changes: AsyncGenerator[Ring | RingEvent, None]) -> AsyncGenerator[Ring | RingEvent, None]:
+    async def added_to(self, changes: AsyncGenerator[Ring | RingEvent]) -> AsyncGenerator[Ring | RingEvent]:
         """Yield the changes, and the events of the diagnoses. The caller must store each Ring in the state."""
         try:
             async with aclosing(changes):
@@ -121,10 +119,6 @@ class UnaskedDiagnosis(Operations):
 
     async def _diagnose(self) -> None:
         await asyncio.to_thread(import_module, "corotui.workflow.examiner")  # a healthy cluster never needs it
-        from corotui.diagnosis.doctor.assess.incidents import RECENT
-        from corotui.diagnosis.doctor.examine import Agents
-        from corotui.workflow.examiner import Examiner
-
         examiner = Examiner(
             self.store, self.directory, self._show, ignore_event, Agents.NONE, may_log_in=False, spares_slow_nodes=True
         )
@@ -141,8 +135,6 @@ class UnaskedDiagnosis(Operations):
         diagnosis = self.state.diagnosis
         if diagnosis is None or diagnosis is self._seen or not diagnosis.is_complete:
             return []
-        from corotui.workflow.announcements import Announcements  # a healthy cluster never needs it
-
         self._seen = diagnosis
         self._tried = (diagnosis.symptoms, time.monotonic())
         if self._announcements is None:

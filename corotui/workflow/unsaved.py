@@ -1,7 +1,5 @@
 """Opens a cluster through one of its nodes, without a cluster directory, and saves it as a directory later."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -5,12 +5,9 @@ that it uses, and only uses groups that are defined above it here. Its module is
 console's first screen and simple commands start quickly.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import cached_property
 from importlib import import_module
-from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError, UsageError
@@ -19,39 +16,37 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from corotui.workflow.state_store import StateStore
-
-if TYPE_CHECKING:
-    from corotui.cluster.finding import Finding
-    from corotui.directory.directory import Directory
-    from corotui.engine.record.interrupted import Kinds
-    from corotui.ssh.fanout import Shells
-    from corotui.ssh.prompts import Prompter
-    from corotui.workflow.actions import Actions
-    from corotui.workflow.builds import Builds
-    from corotui.workflow.command_approvals import CommandApprovals
-    from corotui.workflow.descriptions import Descriptions
-    from corotui.workflow.doctor import Doctor
-    from corotui.workflow.edit import Edit
-    from corotui.workflow.failover import FailoverTests
-    from corotui.workflow.fence_devices import FenceDevices
-    from corotui.workflow.fixes import Fixes
-    from corotui.workflow.incidents import Incidents
-    from corotui.workflow.installation_record import Installations
-    from corotui.workflow.log_context import LogContext
-    from corotui.workflow.members import Members
-    from corotui.workflow.node_shells import NodeShells
-    from corotui.workflow.nodes import Nodes
-    from corotui.workflow.power import PowerQueries
-    from corotui.workflow.proxmox_join import ProxmoxJoin
-    from corotui.workflow.pull import Pull
-    from corotui.workflow.qdevice import Qdevice
-    from corotui.workflow.reboots import Reboots
-    from corotui.workflow.recovery import Recovery
-    from corotui.workflow.review import Resilience
-    from corotui.workflow.ring import WatchedRing
-    from corotui.workflow.rollout import Rollout
-    from corotui.workflow.service_checks import CheckSetup
-    from corotui.workflow.status import StatusQuery
+lazy from corotui.cluster.finding import Finding
+lazy from corotui.directory.directory import Directory
+lazy from corotui.engine.record.interrupted import Kinds
+lazy from corotui.ssh.fanout import Shells
+lazy from corotui.ssh.prompts import Prompter
+lazy from corotui.workflow.actions import Actions
+lazy from corotui.workflow.builds import Builds
+lazy from corotui.workflow.command_approvals import CommandApprovals
+lazy from corotui.workflow.descriptions import Descriptions
+lazy from corotui.workflow.doctor import Doctor
+lazy from corotui.workflow.edit import Edit
+lazy from corotui.workflow.failover import FailoverTests
+lazy from corotui.workflow.fence_devices import FenceDevices
+lazy from corotui.workflow.fixes import Fixes
+lazy from corotui.workflow.incidents import Incidents
+lazy from corotui.workflow.installation_record import Installations
+lazy from corotui.workflow.log_context import LogContext
+lazy from corotui.workflow.members import Members
+lazy from corotui.workflow.node_shells import NodeShells
+lazy from corotui.workflow.nodes import Nodes
+lazy from corotui.workflow.power import PowerQueries
+lazy from corotui.workflow.proxmox_join import ProxmoxJoin
+lazy from corotui.workflow.pull import Pull
+lazy from corotui.workflow.qdevice import Qdevice
+lazy from corotui.workflow.reboots import Reboots
+lazy from corotui.workflow.recovery import Recovery
+lazy from corotui.workflow.review import Resilience
+lazy from corotui.workflow.ring import WatchedRing
+lazy from corotui.workflow.rollout import Rollout
+lazy from corotui.workflow.service_checks import CheckSetup
+lazy from corotui.workflow.status import StatusQuery
 
 
 class Workflow(StateStore):
@@ -73,127 +68,91 @@ class Workflow(StateStore):
     @cached_property
     def shells(self) -> NodeShells:
         """The connections to the nodes."""
-        from corotui.workflow.node_shells import NodeShells
-
         return NodeShells(self, self.directory, self._shell_prompter)
 
     @cached_property
     def status(self) -> StatusQuery:
         """Queries the cluster once."""
-        from corotui.workflow.status import StatusQuery
-
         return StatusQuery(self, self.directory, self.shells)
 
     @cached_property
     def ring(self) -> WatchedRing:
         """Monitors the cluster."""
-        from corotui.workflow.ring import WatchedRing
-
         return WatchedRing(self, self.directory, self.shells, self.local)
 
     @cached_property
     def approvals(self) -> CommandApprovals:
         """Finds and approves the commands of cluster.toml that need approval."""
-        from corotui.workflow.command_approvals import CommandApprovals
-
         return CommandApprovals(self, self.directory)
 
     @cached_property
     def checks(self) -> CheckSetup:
         """Tries, saves and approves the checks of the services."""
-        from corotui.workflow.service_checks import CheckSetup
-
         return CheckSetup(self, self.directory, self.shells, self.local)
 
     @cached_property
     def doctor(self) -> Doctor:
         """The operations that diagnose cluster faults."""
-        from corotui.workflow.doctor import Doctor
-
         return Doctor(self, self.directory, self.shells, self.local)
 
     @cached_property
     def descriptions(self) -> Descriptions:
         """Reads the parameters, units and replication values of services."""
-        from corotui.workflow.descriptions import Descriptions
-
         return Descriptions(self, self.shells)
 
     @cached_property
     def incidents(self) -> Incidents:
         """Finds past incidents in the nodes' logs."""
-        from corotui.workflow.incidents import Incidents
-
         return Incidents(self, self.directory, self.shells)
 
     @cached_property
     def logs(self) -> LogContext:
         """Reads the lines of all programs around a problem."""
-        from corotui.workflow.log_context import LogContext
-
         return LogContext(self, self.shells)
 
     @cached_property
     def nodes(self) -> Nodes:
         """The operations that connect to the nodes, gather facts and probe links."""
-        from corotui.workflow.nodes import Nodes
-
         return Nodes(self, self.saved, self.shells, self.local)
 
     @cached_property
     def resilience(self) -> Resilience:
         """Reviews what happens if one component fails."""
-        from corotui.workflow.review import Resilience
-
         return Resilience(self, self.directory, self.shells, self.local, self.nodes, self.power)
 
     @cached_property
     def power(self) -> PowerQueries:
         """Queries the fence devices for the power state of the nodes."""
-        from corotui.workflow.power import PowerQueries
-
         return PowerQueries(self, self.shells)
 
     @cached_property
     def edit(self) -> Edit:
         """The operations that edit cluster.toml, corosync.conf and the operator's choices."""
-        from corotui.workflow.edit import Edit
-
         return Edit(self, self.directory, self.saved, self.local, self.nodes)
 
     @cached_property
     def pull(self) -> Pull:
         """Imports changes that were made on the nodes."""
-        from corotui.workflow.pull import Pull
-
         return Pull(self, self.directory, self.shells, self.local, self.nodes, self.edit)
 
     @cached_property
     def installations(self) -> Installations:
         """Records an installation, and shows that of another process."""
-        from corotui.workflow.installation_record import Installations
-
         return Installations(self, self.directory)
 
     @cached_property
     def builds(self) -> Builds:
         """Builds corosync from release archives."""
-        from corotui.workflow.builds import Builds
-
         return Builds(self, self.directory, self.shells, self.nodes, self.installations)
 
     @cached_property
     def members(self) -> Members:
         """Proposes membership changes."""
-        from corotui.workflow.members import Members
-
         return Members(self, self.directory, self.local, self.nodes, self.edit)
 
     @cached_property
     def rollout(self) -> Rollout:
         """Plans and runs rollouts, restores, restarts and upgrades."""
-        from corotui.workflow.rollout import Rollout
-
         return Rollout(
             self,
             self.directory,
@@ -209,50 +168,36 @@ class Workflow(StateStore):
     @cached_property
     def fixes(self) -> Fixes:
         """Fixes findings and installs missing software."""
-        from corotui.workflow.fixes import Fixes
-
         return Fixes(self, self.directory, self.shells, self.local, self.nodes, self.edit, self.builds, self.rollout)
 
     @cached_property
     def proxmox_join(self) -> ProxmoxJoin:
         """Adds a node to a Proxmox VE cluster."""
-        from corotui.workflow.proxmox_join import ProxmoxJoin
-
         return ProxmoxJoin(self, self.directory, self.fixes, self.pull)
 
     @cached_property
     def actions(self) -> Actions:
         """Plans and runs the everyday actions: standby, maintenance, move and cleanup."""
-        from corotui.workflow.actions import Actions
-
         return Actions(self, self.directory, self.shells, self.rollout)
 
     @cached_property
     def reboots(self) -> Reboots:
         """Plans and runs rolling reboots."""
-        from corotui.workflow.reboots import Reboots
-
         return Reboots(self, self.directory, self.shells, self.nodes, self.rollout)
 
     @cached_property
     def fence_devices(self) -> FenceDevices:
         """Installs fence agents, and adds and removes fence devices."""
-        from corotui.workflow.fence_devices import FenceDevices
-
         return FenceDevices(self, self.directory, self.shells, self.rollout)
 
     @cached_property
     def failover(self) -> FailoverTests:
         """Plans and runs failover tests."""
-        from corotui.workflow.failover import FailoverTests
-
         return FailoverTests(self, self.directory, self.shells, self.nodes, self.rollout)
 
     @cached_property
     def qdevice(self) -> Qdevice:
         """Adds and removes the quorum device."""
-        from corotui.workflow.qdevice import Qdevice
-
         return Qdevice(self, self.directory, self.shells, self.local, self.rollout)
 
     @property
@@ -263,8 +208,6 @@ class Workflow(StateStore):
     @cached_property
     def recovery(self) -> Recovery:
         """Recovers an interrupted change."""
-        from corotui.workflow.recovery import Recovery
-
         return Recovery(
             self,
             self.directory,
@@ -324,7 +267,7 @@ class Workflow(StateStore):
         await self.nodes.connect()
         try:
             self.require_reachable()
-        except (CorotuiError, ExceptionGroup):
+        except CorotuiError, ExceptionGroup:
             await self.pull.raise_if_retired()
             raise
 

@@ -1,7 +1,5 @@
 """Fixtures of the acceptance series."""
 
-from __future__ import annotations
-
 import pytest
 
 

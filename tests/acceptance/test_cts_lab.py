@@ -1,7 +1,5 @@
 """One round of Pacemaker's own suite on each of its releases."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.cts.grading import grade_step

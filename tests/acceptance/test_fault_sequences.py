@@ -1,7 +1,5 @@
 """Twenty faults in a row on one cluster with Pacemaker, while a console is open."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.sequences.grading import Property, grade, observed_alone

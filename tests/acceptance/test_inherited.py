@@ -1,7 +1,5 @@
 """An operator's day on clusters that pcs and crmsh have built."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.inherited.clusters import INSTALL, Setup, inherited_cluster

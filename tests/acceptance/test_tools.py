@@ -1,7 +1,5 @@
 """corotui with real patch commands and fence agents. The tests share a cluster, which the last one leaves broken."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager

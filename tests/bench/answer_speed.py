@@ -8,8 +8,6 @@ program once; the first is not counted. Prints one JSON document with medians an
 shows a running service.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

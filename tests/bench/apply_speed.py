@@ -19,8 +19,6 @@ CPU seconds depend less on the load of the machine: `local` is the client with i
 all that it ran on all nodes. The work of the corosync daemons is in neither.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """Generate files for the differential fuzzer from the option tables, with typical editing errors."""
 
-from __future__ import annotations
-
 import random
 
 from corotui.conf import options

@@ -7,8 +7,6 @@ python -m tests.bench.cts_lab [FOLDER | FILE] [--show N] [--only CRITERION] [--j
 the script grades recordings with the present code, by default those of the tests. It exits with 1 if a grade fails.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -4,8 +4,6 @@ Needs root once, for the tools of each Pacemaker release. Prints one JSON docume
 standard error.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -7,8 +7,6 @@ with the logs and the scheduler's inputs. An answer is right if its first cause 
 any other cause. --name uses a running practice cluster with Pacemaker.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -24,8 +24,6 @@ With --undisturbed, each rollout runs alternately with both checkouts. The exit 
 this checkout needs over 10 % more time for a change.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

@@ -9,8 +9,6 @@ transient warnings and a deliberately stopped node are acceptable findings.
 --record saves the evidence of each run as a report for `corotui doctor --from`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -7,8 +7,6 @@ is injected into node3, and the tools run on node1, because an operator would no
 JSON document with the output and duration of each tool for each fault.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -12,8 +12,6 @@ median seconds for each state of the cluster, and the ratio of this checkout to 
 In the state `healthy`, the first result is that there is no problem. In `stopped`, corosync is stopped on one node.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -14,8 +14,6 @@ and anything that `heal` did not restore.
 tests.bench.doctor_health measures false positives on healthy clusters.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -25,8 +25,6 @@ The symptom steps of an incident succeed when the cluster has recovered, and tho
 configuration works. Scripts can use the functions in doctor_unseen.sh.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

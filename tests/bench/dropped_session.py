@@ -8,8 +8,6 @@ A set-up passes if the installation and the rollout were each approved once, the
 shows the running work or its result. Needs root. Prints one JSON document for each set-up.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -4,8 +4,6 @@ Needs root and the images of the practice nodes, but boots no node. Exits with 1
 deterministic, so one that several seeds choose runs once.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -4,8 +4,6 @@ Two runs are distinct if they differ in the cluster, the change, a disturbance t
 run. Each violation is printed with its seed and its name; either reproduces it with --replay.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

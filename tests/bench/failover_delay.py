@@ -7,8 +7,6 @@ pressed, while a standby runs `crm_mon` in a loop. Prints one JSON document with
 start of the first `crm_mon` that showed the new primary until the screen showed it. The loop adds load to one node.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -13,8 +13,6 @@ Two nodes get a quorum device.
 Needs root, and starts its own practice cluster unless --name is given. Prints one JSON document.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -9,8 +9,6 @@ the script replays the recordings in FOLDER, by default those of the tests. The 
 --record-alone adds each fault on a new cluster to the references in the fixtures, unless they already have it.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

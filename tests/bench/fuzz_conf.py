@@ -6,8 +6,6 @@ Prints one JSON object with files, by_exit_code and disagreements. Each disagree
 reproduces it. Requires root. The daemon sees only the simulated host `conf_samples.HOST`, not the real machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

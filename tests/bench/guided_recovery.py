@@ -5,8 +5,6 @@ each disaster. A run fails if the cluster does not end healthy, or if a step cau
 write without having said so. The cluster is created again after such a run.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

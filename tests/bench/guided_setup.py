@@ -10,8 +10,6 @@ repository. tests/support/guided/cases.py has the factors, the impossible combin
 Prints one JSON document, with the last screen of each failed run. Exits with 1 if a run failed. Requires root.
 """
 
-from __future__ import annotations
-
 import argparse
 import functools
 import json

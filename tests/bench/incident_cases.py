@@ -3,8 +3,6 @@
 Each case acts on a practice cluster with three nodes, two links and Pacemaker. It returns after the fault is removed.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -6,8 +6,6 @@ Requires root. First writes N routine lines to the journal of each node. The pla
 parallel, through OpenSSH and sudo. --name uses a running practice cluster.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

@@ -12,8 +12,6 @@ Requires root and takes about 25 minutes. The steps are:
 the analysis was finished.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

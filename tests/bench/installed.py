@@ -8,8 +8,6 @@ the last commit with a released commit. The trial "debian" installs the package 
 Prints one JSON document for each trial, and exits with 1 if any trial failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -9,8 +9,6 @@ Prints one JSON document with the number of rounds per kind and point, and all f
 it finishes the current round and prints the results so far.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

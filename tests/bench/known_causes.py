@@ -6,8 +6,6 @@ python -m tests.bench.known_causes [FOLDER] [--record FIRST COUNT] [--jobs N] [-
 FOLDER already has. Without it, the script replays the recordings in FOLDER, by default those of the quick tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

@@ -5,8 +5,6 @@ it, and a cluster log that has only lines of the cluster stack, at a tenth. grep
 Times are CPU seconds, which depend little on other load.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

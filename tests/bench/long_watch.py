@@ -5,8 +5,6 @@ python -m tests.bench.long_watch [--minutes N] [--nodes N] [--seed N] [--pacemak
 Needs root, and starts its own practice cluster. Prints one JSON document for each fault, and a summary.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -4,8 +4,6 @@ The review runs its simulations one after another, so that its time can be compa
 calls in the same run.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

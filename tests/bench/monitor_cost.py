@@ -7,8 +7,6 @@ per node above idle (in cores), the SSH traffic per node (bytes per second, incl
 A healthy cluster must produce no events.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -6,8 +6,6 @@ that fit, and edits no file. A run fails if the cluster does not end healthy, or
 Prints one JSON document for each run.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

@@ -1,7 +1,5 @@
 """The mutants of the mutation benchmark: generated ones, and safety checks that are removed by name."""
 
-from __future__ import annotations
-
 import ast
 import difflib
 import random

@@ -3,8 +3,6 @@
 Importing the product and its tests takes longer than the tests that catch most mutants.
 """
 
-from __future__ import annotations
-
 import gc
 import importlib
 import inspect

@@ -8,8 +8,6 @@ The result of a mutant is one of: caught, timeout (the tests hung), survived, un
 undecided (some covering tests did not run), and error. Read the diffs: some survivors do not change any behavior.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import hashlib
@@ -75,7 +73,7 @@ class Copy:
         try:
             self._connection.send({"tests": tests, "limit": limit, **request})
             results = self._connection.recv()
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             results = {"problem": "error"}
         if results.get("problem") == "timeout":
             raise TimeoutError

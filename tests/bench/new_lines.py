@@ -12,8 +12,6 @@ operator can run them without learning the fault. new_lines.toml has the set-up 
 Remove the cluster with `corotui practice down --name CLUSTER`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -7,8 +7,6 @@ last week, with 20 programs, so ten times the size is ten times the rate. node1 
 the median seconds for each size, with warm caches, and their ratios to the first size.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -7,8 +7,6 @@ has that version of SQLite. Needs root, debootstrap, micromamba, a C compiler an
 JSON document for each trial, and exits with 1 if any trial failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

@@ -6,8 +6,6 @@ python -m tests.bench.past_faults [FOLDER] [--record FIRST COUNT] [--jobs N] [--
 the seeds that FOLDER already has. Without it, the script replays the recordings, by default those of the quick tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -9,8 +9,6 @@ the quorum device. Where the screen refers to a procedure of the manual, the scr
 Prints one JSON document for each run. --record saves the nodes' replies before each step, for the quick tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

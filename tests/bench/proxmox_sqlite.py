@@ -8,8 +8,6 @@ neither in /etc/pve nor in one of corotui's copies, if the sides have merged wit
 sides have merged without the override. Prints one JSON document for each run, and then the totals.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

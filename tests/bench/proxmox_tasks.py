@@ -9,8 +9,6 @@ node that runs Proxmox VE on its own, and the `ha-` tasks need HA guests on ever
 The tasks stop services, cut links and remove nodes. Prints one JSON document.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

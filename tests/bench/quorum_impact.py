@@ -7,8 +7,6 @@ predicted impact and the duration of each command, the seconds during which no n
 which each node was unresponsive or not quorate.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

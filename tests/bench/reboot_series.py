@@ -13,8 +13,6 @@ end of standby, and a wait for the replication. The script runs without SSH and 
 time includes its start and its plan.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import signal

@@ -6,8 +6,6 @@ Each text repeats the beginning of a secret. Prints how much longer ten times th
 linear time, and about 100 for quadratic time.
 """
 
-from __future__ import annotations
-
 import argparse
 import timeit
 

@@ -3,8 +3,6 @@
 Needs root, and starts a practice cluster with PostgreSQL. Prints one JSON document.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

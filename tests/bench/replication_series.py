@@ -6,8 +6,6 @@ Needs root, and starts its own practice cluster unless --name is given. Prints o
 One `corotui watch --json` runs throughout. `warnings` are its replication warnings, which only a break should cause.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

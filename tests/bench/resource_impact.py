@@ -8,8 +8,6 @@ Pacemaker's log on the nodes. With --killed, each operation is interrupted with 
 Exits with 1 if a plan and its observation disagree.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

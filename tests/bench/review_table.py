@@ -6,8 +6,6 @@ Prints one JSON document per failure. A node fails by losing all cluster traffic
 nodes, and the quorum device by stopping corosync-qnetd. The review runs again before each failure.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -7,8 +7,6 @@ Needs root, and starts its own practice cluster with three nodes and two links. 
 - journal: the time of `status` with a journal of 1 GB, relative to an empty one.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import lzma

@@ -5,8 +5,6 @@ the summary that `crm_simulate` prints. With --reasons, the doctor runs on a ran
 which a service is down, and its reasons are printed for grading.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -8,8 +8,6 @@ starts Pacemaker, but does not wait for it. The first round fills the caches and
 document with the medians and their ratios to pcs.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import secrets

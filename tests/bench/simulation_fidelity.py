@@ -5,8 +5,6 @@ A real disturbance strikes about a second later than a simulated one, so a race 
 Before you correct the model, simulate the disturbance at the next request.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

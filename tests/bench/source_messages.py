@@ -7,8 +7,6 @@ placeholders of each format get made-up values. Prints, for each project, how ma
 cluster, how many have a step for the line's own words, and how many ignore it. --sample prints answers to be graded.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -11,8 +11,6 @@ bytecode and is not counted. Prints one JSON document with medians and their rat
 CPU time depends less on the load of the machine than elapsed time.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

@@ -5,8 +5,6 @@
 Needs root. `--instance` names the cluster of 16 nodes. Prints one JSON document with medians.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -5,8 +5,6 @@
 Needs root. Each state gets a new practice cluster. --cluster uses a running one as it is, such as a real Proxmox VE.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

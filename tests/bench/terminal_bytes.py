@@ -7,8 +7,6 @@ the key press to the first byte. For repeated actions, the worst value is report
 contacts no node. Everything else is the code that `corotui DIRECTORY` runs.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -4,8 +4,6 @@ The history is generated: a reading every 10 s and 500 faults. Prints one JSON d
 to the week on the screen, the same for a key that only opens the Ring screen, and the peak resident memory.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -6,8 +6,6 @@ Requires root and starts its own practice cluster of three nodes. Each fault get
 `corotui doctor` for the same fault, directly afterwards.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

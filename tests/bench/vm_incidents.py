@@ -5,8 +5,6 @@
 Run `python3 -m tests --vms` once before, because it installs qemu.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

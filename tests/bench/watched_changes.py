@@ -13,8 +13,6 @@ runs the start command only once on each node, and each daemon then lists all me
 Prints one JSON document. Exits with 1 if pidof found a process or a change failed. Requires root.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

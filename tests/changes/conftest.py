@@ -1,7 +1,5 @@
 """Three machines and a cluster directory."""
 
-from __future__ import annotations
-
 from tests.support.rollout.fake_pmxcfs import pmxcfs
 from tests.support.rollout.fixtures import conf, directory, formed, machines
 from tests.support.rollout.voting_ring import running

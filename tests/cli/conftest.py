@@ -1,7 +1,5 @@
 """Fixtures for command tests: three fake machines, a cluster directory, and schema validation of `--json` output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

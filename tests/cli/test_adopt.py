@@ -1,7 +1,5 @@
 """`corotui adopt`: importing a node's corosync.conf, and parsing node arguments."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """The alert rules and the dashboard's queries, evaluated by promtool on the series that the exporter renders."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

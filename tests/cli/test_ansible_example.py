@@ -1,7 +1,5 @@
 """The playbook in the manual, run by the real ansible-playbook with a stand-in for corotui."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

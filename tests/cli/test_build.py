@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from corotui.cli.commands.build import build_options, platform_lines

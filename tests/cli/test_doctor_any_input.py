@@ -1,7 +1,5 @@
 """`corotui doctor --from` with logs, status output and tickets, and the agreement of `why` and `explain` with it."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

@@ -1,7 +1,5 @@
 """Output, fix selection and exit codes of `corotui doctor` and `corotui report`."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import dataclass, replace

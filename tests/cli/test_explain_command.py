@@ -1,7 +1,5 @@
 """`corotui explain` with a log line, a code, a term or an entire log."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """`corotui explain` with logs of the layers above corosync, and with the output of status commands."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.command_line import CommandLine

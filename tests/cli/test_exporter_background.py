@@ -1,7 +1,5 @@
 """When the exporter runs the review and reads the logs, and what it keeps if they fail."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """`corotui fencing status`, and the option --fence-devices. tests/stack/power covers the queries."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Every command and subcommand is documented, and the examples in its help are valid."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

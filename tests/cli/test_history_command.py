@@ -1,7 +1,5 @@
 """`corotui history`: recorded events, gaps in monitoring and past states."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

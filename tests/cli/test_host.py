@@ -1,7 +1,5 @@
 """A host in place of a cluster directory: what an argument means, and what a change then requires."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

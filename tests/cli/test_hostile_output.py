@@ -3,8 +3,6 @@
 tests/test_exits.py checks that there are no other output paths.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

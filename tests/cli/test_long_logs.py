@@ -1,7 +1,5 @@
 """`why --from` and `doctor --from` on the log of a long day."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Dispatching, error output and exit codes. tests/test_import_hygiene.py checks which modules are imported."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
@@ -279,6 +277,6 @@ def test_console_opens_known_cluster_by_name(tmp_path: Path, monkeypatch: pytest
     remember_cluster(made)
     opened: list[str] = []
     monkeypatch.setattr("corotui.cli.console.has_terminal", lambda: True)
-    monkeypatch.setattr("corotui.console.app.run", lambda directory, **_: opened.append(directory) or 0)
+    monkeypatch.setattr("corotui.cli.console.run", lambda directory, **_: opened.append(directory) or 0)
     assert main(["--ascii", "web"]) == 0
     assert opened == [str(made)]

@@ -1,7 +1,5 @@
 """`corotui man TOPIC`, the search, and the pages that findings name."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """Output and refusals of `member`, `link`, `restart` and `key`, on fake machines."""
 
-from __future__ import annotations
-
 import os
 import signal
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`corotui serve-metrics`: the Prometheus exposition text."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from socket import socket

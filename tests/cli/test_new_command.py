@@ -1,7 +1,5 @@
 """`corotui new` with node lists, and with inventories that the real ansible-inventory reads."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

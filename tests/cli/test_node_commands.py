@@ -1,7 +1,5 @@
 """The `facts`, `check` and `network` commands, and how all commands handle unreachable nodes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """A change has one prompt, in proportion to its harm."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import select

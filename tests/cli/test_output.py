@@ -1,7 +1,5 @@
 """Text output: the format of findings, symbols, colours, prompts and --quiet."""
 
-from __future__ import annotations
-
 import io
 import sys
 
@@ -145,7 +143,7 @@ def test_quiet_option_hides_information_but_not_errors(tmp_path: object, run: Co
 def test_help_has_no_escape_sequences(
     words: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """argparse colours its help since Python 3.14."""
+    """argparse would colour its help."""
     monkeypatch.setenv("FORCE_COLOR", "1")  # enables colours without a terminal
     with pytest.raises(SystemExit):
         main(words.split())

@@ -1,7 +1,5 @@
 """Terminal prompts for confirmations, host keys and passwords."""
 
-from __future__ import annotations
-
 import io
 import signal
 import termios

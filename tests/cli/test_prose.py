@@ -1,7 +1,5 @@
 """Sentences are wrapped on a terminal, and stay whole in a pipe."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

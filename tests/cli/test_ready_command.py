@@ -1,7 +1,5 @@
 """`corotui ready`: what name cluster needs for corosync 3.2."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """No spelling of a password reaches the terminal, JSON, a report, the console, a hook or the history."""
 
-from __future__ import annotations
-
 import html
 import time
 from pathlib import Path

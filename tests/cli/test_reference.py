@@ -1,7 +1,5 @@
 """Manual pages, schemas, shell completion, the guide and the README match the command definitions."""
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import os

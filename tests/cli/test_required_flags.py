@@ -1,7 +1,5 @@
 """The same impact needs the same flags, whichever command causes it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import AsyncMock

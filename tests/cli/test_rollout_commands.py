@@ -1,7 +1,5 @@
 """Output, exit codes and signal handling of the rollout commands. tests/nodes/ tests the rollouts themselves."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

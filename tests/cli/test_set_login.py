@@ -1,7 +1,5 @@
 """`corotui set-login --moved`."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.config.members import MemberRegistry

@@ -1,7 +1,5 @@
 """`corotui status`: text output, the monitoring plugin (--check) and the overview (--all)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

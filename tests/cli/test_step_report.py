@@ -1,7 +1,5 @@
 """StepReporter prints one line per step, restarted node and wait."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import sys

@@ -1,7 +1,5 @@
 """The commands that messages suggest work when they are pasted."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

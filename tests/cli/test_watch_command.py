@@ -1,7 +1,5 @@
 """`corotui watch`: the conditions that end the command."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """`corotui why --from` on recorded journals."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

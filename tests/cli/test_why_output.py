@@ -1,7 +1,5 @@
 """`corotui why -o FILE`."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

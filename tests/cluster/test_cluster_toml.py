@@ -1,7 +1,5 @@
 """Parsing of cluster.toml, and one-line errors with the file, line and key."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

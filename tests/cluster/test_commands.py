@@ -1,7 +1,5 @@
 """Shell quoting, tested with a real sh, and the service manager commands."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

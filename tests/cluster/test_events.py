@@ -1,7 +1,5 @@
 """Serialization of events as JSON objects."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields
 

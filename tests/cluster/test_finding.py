@@ -1,7 +1,5 @@
 """Sorting and JSON serialization of findings."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The size limit for a corosync.conf that is read from a node."""
 
-from __future__ import annotations
-
 from corotui.cluster.limits import bounded_conf
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.size import MAX_CONF_SIZE

@@ -1,7 +1,5 @@
 """Names that imitate ASCII are shown with code points, but ordinary words in other scripts are not."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

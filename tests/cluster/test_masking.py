@@ -1,7 +1,5 @@
 """The removal of values from other programs' text, and from the structures that contain it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

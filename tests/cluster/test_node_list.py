@@ -1,7 +1,5 @@
 """The node list parser, including the tables in guide/node-lists.md."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

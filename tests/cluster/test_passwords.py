@@ -1,7 +1,5 @@
 """Passwords are recognized by the text around them and by their values in the CIB."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 from xml.sax.saxutils import quoteattr
 

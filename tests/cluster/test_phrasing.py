@@ -1,7 +1,5 @@
 """Formatting of counts, lists and times."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.phrasing import excerpt, format_count, format_latency, format_list, format_node_names

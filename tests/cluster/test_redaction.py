@@ -1,7 +1,5 @@
 """Secrets are redacted in any context and encoding, and other text is left unchanged."""
 
-from __future__ import annotations
-
 import base64
 import difflib
 import json

@@ -1,7 +1,5 @@
 """Node names with and without their domain."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.model import Cluster, Node

@@ -1,7 +1,5 @@
 """Untrusted text is limited in size, and escaped before it reaches a terminal."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

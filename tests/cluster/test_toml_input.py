@@ -1,7 +1,5 @@
 """Limits and error messages shared by all TOML files that an operator writes."""
 
-from __future__ import annotations
-
 import os
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The output and exit codes of `corotui conf`."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

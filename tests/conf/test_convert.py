@@ -1,7 +1,5 @@
 """Conversion of 1.x and 2.x files to corosync 3, and the conversion report."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.check import check

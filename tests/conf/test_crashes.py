@@ -1,7 +1,5 @@
 """Settings that crash corosync, or that its parser rejects although they have no effect."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.check import check

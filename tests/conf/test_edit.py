@@ -1,7 +1,5 @@
 """Edits change only their target and preserve all other bytes."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable

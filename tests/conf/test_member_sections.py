@@ -1,7 +1,5 @@
 """Adding and removing a node in a file of corosync 1.x."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.document import member_addresses, parse

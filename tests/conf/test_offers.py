@@ -1,7 +1,5 @@
 """The editor's fixes for a change of the transport and for a file of another release."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """The option tables and version parsing."""
 
-from __future__ import annotations
-
 import re
 from typing import get_args, get_type_hints
 

@@ -1,7 +1,5 @@
 """Checks and edits of a corosync.conf that Proxmox VE manages."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf import edit

@@ -1,7 +1,5 @@
 """Semantic differences between two files, and how each change is applied."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.document import parse

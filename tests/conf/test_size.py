@@ -1,7 +1,5 @@
 """Size limits of corosync.conf on every path that reads one."""
 
-from __future__ import annotations
-
 import json
 import resource
 import subprocess

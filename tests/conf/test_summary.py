@@ -1,7 +1,5 @@
 """The summary of a corosync.conf for a rollout, node snapshots, and file modes."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The parser preserves every byte and never raises, for any input."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Predictions of whether corosync accepts a file, compared with real daemons for each release and host."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

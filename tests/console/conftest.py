@@ -1,7 +1,5 @@
 """Fixtures for the tests of the cluster list."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Sequence
 from pathlib import Path
 
@@ -22,10 +20,10 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in ("db", "web"):
         Directory.create(folder / name, name)
 
-    async def survey(directories: Sequence[Path], _: Prompter) -> AsyncGenerator[ClusterOverview, None]:
+    async def survey(directories: Sequence[Path], _: Prompter) -> AsyncGenerator[ClusterOverview]:
         for path in directories:
             error = WorkError("its disk is full", node="node1", changed="") if path.name == "web" else None
             yield ClusterOverview(path, path.name, NOW, error=error)
 
-    monkeypatch.setattr("corotui.workflow.clusters.survey", survey)
+    monkeypatch.setattr("corotui.console.clusters.survey", survey)
     return folder

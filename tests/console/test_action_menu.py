@@ -1,7 +1,5 @@
 """The action menu, the footer beside it, and the removal of leftover constraints."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The activity log: merging of commands, size limit, and escaping of hostile text."""
 
-from __future__ import annotations
-
 import subprocess
 
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, NodeState, Note

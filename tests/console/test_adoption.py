@@ -1,7 +1,5 @@
 """Adopting a running cluster from the cluster list, including while the operator does other things."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

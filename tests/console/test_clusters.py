@@ -1,7 +1,5 @@
 """The cluster list: its contents before and after polling, and its keys."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

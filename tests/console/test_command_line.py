@@ -1,7 +1,5 @@
 """The command line and palette: search ranking, key names, and clipboard sequences."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

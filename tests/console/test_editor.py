@@ -1,7 +1,5 @@
 """The corosync.conf editor: diagnostics, completion, explanations, fixes, saving and drafts."""
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The editor's layout, search, completion list, conversions and external editor."""
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from pathlib import Path

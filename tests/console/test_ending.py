@@ -1,7 +1,5 @@
 """The console ends after SIGTERM or with its terminal, whatever it is doing."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

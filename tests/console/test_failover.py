@@ -1,7 +1,5 @@
 """The failover test in the console: its form, its confirmation, its stop and its header."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The Fencing step: its status, its form, and the way of a password."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

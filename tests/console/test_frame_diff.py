@@ -1,7 +1,5 @@
 """Writing successive frame differences produces the same screen as writing full frames."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

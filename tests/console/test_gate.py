@@ -1,7 +1,5 @@
 """No console action runs a plan that went out of date while its dialog was open."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field, replace
 from functools import partial

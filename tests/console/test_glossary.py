@@ -1,7 +1,5 @@
 """The glossary in the console's help and command line."""
 
-from __future__ import annotations
-
 from corotui.stack.messages.glossary import load_glossary
 from tests.support import console_states
 from tests.support.open_console import console

@@ -1,7 +1,5 @@
 """The help topics match the screens, and their commands exist."""
 
-from __future__ import annotations
-
 import shlex
 
 import pytest

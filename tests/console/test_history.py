@@ -1,7 +1,5 @@
 """The history of the Ring step, the display of running operations, and the header."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

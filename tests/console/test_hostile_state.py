@@ -1,7 +1,5 @@
 """Hostile text in any field of the workflow state never reaches the screen, a log or the clipboard unescaped."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the Incidents pane."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from pathlib import Path

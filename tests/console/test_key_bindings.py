@@ -1,7 +1,5 @@
 """Key bindings: their actions, their confirmation prompts, and the reasons shown when they are disabled."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """keys.toml: action names, files written for the old and the current layout, and invalid files."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Styled lines: width, truncation, wrapping and escaping."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The Logs screen, and the keys that lead to it and to a shell."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

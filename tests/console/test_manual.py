@@ -1,7 +1,5 @@
 """The manual in the console's help."""
 
-from __future__ import annotations
-
 from corotui.cluster.suggestions import Target
 from tests.support import console_states
 from tests.support.open_console import console

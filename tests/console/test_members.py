@@ -1,7 +1,5 @@
 """Adding, removing and skipping nodes with the keys of the Nodes and Rollout steps."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

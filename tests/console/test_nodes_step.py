@@ -1,7 +1,5 @@
 """The Nodes step of a new cluster."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

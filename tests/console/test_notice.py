@@ -1,7 +1,5 @@
 """The console keeps no statement that the cluster state contradicts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.phrasing import format_clock

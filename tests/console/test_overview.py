@@ -1,7 +1,5 @@
 """The Overview screen, its details and actions, the navigation, and results that become outdated."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

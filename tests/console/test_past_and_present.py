@@ -1,7 +1,5 @@
 """The past of the ring never takes the place of its present state in the header or at the top of the overview."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.console.render.header import render_header

@@ -1,7 +1,5 @@
 """The Network screen after a probe: the worst pairs come first, in small and in large clusters."""
 
-from __future__ import annotations
-
 from textual.geometry import Region
 
 from corotui.console.render.network import render_probe

@@ -1,7 +1,5 @@
 """The progress table shows what has gone wrong first, and what the change is waiting for."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """ssh prompts appear one at a time, are declined by default, and never store secrets."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from copy import copy

@@ -1,7 +1,5 @@
 """The rolling reboot in the console: its form, its progress, its stop and its recovery."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

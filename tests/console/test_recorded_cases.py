@@ -1,7 +1,5 @@
 """What the console and `doctor` show for the generated cases, whose replies were recorded on nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

@@ -1,7 +1,5 @@
 """The console's incremental output produces the intended screen, and an idle console writes nothing."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """The Ring screen: past states, node logs, and clusters of 100 nodes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Scrolling and selection in a row list."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.monitor.history.legacy import legacy_event

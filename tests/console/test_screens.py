@@ -1,7 +1,5 @@
 """Every screen renders in every state and at many sizes, and shows the essential information."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The console's dialog for a service's check, and what the overview says with and without one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 

@@ -1,7 +1,5 @@
 """The keys of the Prerequisites and Network steps, and the failure of a rollout."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.basis import SEEN

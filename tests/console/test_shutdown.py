@@ -1,7 +1,5 @@
 """Work that is still running when the console closes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Every pane and dialog matches its snapshot. See `tests.support.snapshots` for how to update them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from itertools import groupby

@@ -1,7 +1,5 @@
 """The console in a real terminal: startup, exit, and lost or stalled terminals."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

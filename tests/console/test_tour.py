@@ -1,7 +1,5 @@
 """The tour: its instructions, and the conditions that advance it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The console on a cluster that has no directory yet, and the console's ways to turn on sudo."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recorded faults that follow each other on one cluster stay apart in every view."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from itertools import pairwise

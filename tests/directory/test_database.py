@@ -1,7 +1,5 @@
 """state.db: migrations, corruption and concurrent processes."""
 
-from __future__ import annotations
-
 import sqlite3
 import stat
 import subprocess

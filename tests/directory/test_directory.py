@@ -1,7 +1,5 @@
 """Creating, reading and editing a cluster directory while preserving the operator's formatting."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Ownership and permission checks that stop other users from controlling what corotui reads or writes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

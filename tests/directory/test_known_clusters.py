@@ -1,7 +1,5 @@
 """Discovery of the user's cluster directories."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The lock of a cluster directory, and the information about its holder."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A cluster directory that cannot be written, from the start or from the middle of a change."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

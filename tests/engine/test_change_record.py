@@ -1,7 +1,5 @@
 """The nodes' record of unfinished changes, written and read by the real scripts."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

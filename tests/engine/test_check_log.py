@@ -1,7 +1,5 @@
 """The outages that follow from the results of a check."""
 
-from __future__ import annotations
-
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.engine.observe.check_log import CheckHistory, CheckLog, with_check_failures
 from corotui.engine.observe.deviation_text import describe_downtime

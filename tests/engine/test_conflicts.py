@@ -1,7 +1,5 @@
 """Which changes an unfinished change allows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """When a wait for Pacemaker ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from types import SimpleNamespace

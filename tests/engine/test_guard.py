@@ -1,7 +1,5 @@
 """Each condition of the guard, with the effect of a step given instead of simulated."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes that wait for a standby are timed, and count against the target of a report."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

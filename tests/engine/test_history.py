@@ -1,7 +1,5 @@
 """The journal, generations and stored plans in the cluster directory."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The checks of instances while corotui's own maintenance mode is on."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Node locks: if two directories change the same nodes, one gets the locks and the other is refused."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The observer of services, on sequences of states and operation records. The change begins at the time 100."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The stages that are simulated, the use of their results, and the cases that rule out maintenance mode."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from unittest.mock import AsyncMock, Mock

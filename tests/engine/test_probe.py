@@ -1,7 +1,5 @@
 """The client's probe, and the outage that follows from its attempts."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import time

@@ -1,7 +1,5 @@
 """A snapshot fails if a required section is incomplete."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.engine.nodes.snapshot import take_snapshot

@@ -1,7 +1,5 @@
 """The script that stops Pacemaker, with a `systemctl` that returns before the daemon has ended."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

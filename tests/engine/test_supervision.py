@@ -1,7 +1,5 @@
 """A change takes no further node down after a deviation, and brings back the node that is down."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from dataclasses import replace

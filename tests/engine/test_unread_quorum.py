@@ -1,7 +1,5 @@
 """A quorum that was not read is neither a quorum that is lost, nor one that a change may give up."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE

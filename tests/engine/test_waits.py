@@ -1,7 +1,5 @@
 """What a run reports while it waits."""
 
-from __future__ import annotations
-
 import asyncio
 
 from corotui.engine.observe.waits import Waits

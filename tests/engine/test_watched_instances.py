@@ -1,7 +1,5 @@
 """Which instances corotui checks while its own maintenance mode is on."""
 
-from __future__ import annotations
-
 from corotui.engine.observe.instance_checks import MAX_PER_NODE, watched_instances
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -1,7 +1,5 @@
 """What a machine was doing during a stall. The recordings are the output of activity.sh on practice nodes."""
 
-from __future__ import annotations
-
 import json
 import lzma
 import random

@@ -1,7 +1,5 @@
 """The constraints and fence devices in the details of a service or node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 

@@ -1,7 +1,5 @@
 """The disturbances in the nodes' logs: each appears once, blames the right part, and leaves no doubt about the rest."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from itertools import combinations

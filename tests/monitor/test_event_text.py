@@ -1,7 +1,5 @@
 """Event wording: the frozen sentences, hook filters, and rows that earlier releases stored."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

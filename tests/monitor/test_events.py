@@ -1,7 +1,5 @@
 """Event detection from successive states of the membership, the links and their metrics."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A fencing or a crash that came first does not make the cluster unstable. The loss that led to a fencing does."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.monitor.stability.assessment import stability_of

@@ -1,7 +1,5 @@
 """A failed query is not a stopped daemon, and the monitor does not keep what a failed source has left."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import aclosing

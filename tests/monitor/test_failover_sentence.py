@@ -1,7 +1,5 @@
 """The sentence that tells a failover while it happens."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Events for failures that Pacemaker recovers in place, and the order of causes and effects."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

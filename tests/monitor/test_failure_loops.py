@@ -1,7 +1,5 @@
 """A resource that Pacemaker retries again and again is one fault, with one error and one step."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The line that is quoted for a failed resource."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.monitor.pacemaker_checks.failures import failure_quotes, failure_reason, failure_verb

@@ -1,7 +1,5 @@
 """A link flaps if it keeps failing and coming back. A later or an explained failure is a fault of its own."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

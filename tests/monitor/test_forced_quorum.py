@@ -1,7 +1,5 @@
 """The finding for votes that were changed by hand while nodes are missing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Every reason for a cluster's health is shown by the console, `status` and the metrics, and the doctor explains it."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from dataclasses import replace

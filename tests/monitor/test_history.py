@@ -1,7 +1,5 @@
 """The cluster history: recording, size limits, multiple writers, and filling gaps from the nodes' journals."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

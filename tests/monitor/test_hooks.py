@@ -1,7 +1,5 @@
 """Hooks: configuration, event filters, batching and failed calls."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

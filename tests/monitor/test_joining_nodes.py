@@ -1,7 +1,5 @@
 """A node that corotui is adding raises no alarm, and a new name is not a departure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

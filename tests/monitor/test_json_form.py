@@ -1,7 +1,5 @@
 """The JSON, schema and history forms of a node view all follow from its dataclass."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum

@@ -1,7 +1,5 @@
 """What the history stores and hooks receive of other programs' text."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

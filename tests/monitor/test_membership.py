@@ -1,7 +1,5 @@
 """Merging the views of all nodes into members, quorum, votes and findings."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The overview: the conditions of nodes, the cells of the grid, the order of troubles, and the details."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Pacemaker state, findings and events, from output recorded on three nodes with Pacemaker 2.1.5 and 3.0."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every view of the past agrees with the observers on the nodes, for recorded faults that are over."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

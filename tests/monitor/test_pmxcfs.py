@@ -1,7 +1,5 @@
 """The state of pmxcfs in the findings, the health, the exit codes and the metrics of a cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

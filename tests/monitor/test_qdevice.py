@@ -1,7 +1,5 @@
 """Quorum device reports and findings, from output recorded on real nodes."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Querying nodes and converting their output to views."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests the quorum prediction that plans, fixes and the review share."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

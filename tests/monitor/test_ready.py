@@ -1,7 +1,5 @@
 """Checking and converting a cluster for corosync 3.2."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

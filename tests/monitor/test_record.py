@@ -1,7 +1,5 @@
 """The record of the past: what happened is drawn and counted once, and a silent log is not a calm ring."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

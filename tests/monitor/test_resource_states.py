@@ -1,7 +1,5 @@
 """Resource states, findings and events for the CIBs in tests/support/recorders/resource_states.py."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections.abc import Callable

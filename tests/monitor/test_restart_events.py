@@ -1,7 +1,5 @@
 """A clean restart emits "left" and "joined", regardless of the delay and order of the nodes' reports."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

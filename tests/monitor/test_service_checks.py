@@ -1,7 +1,5 @@
 """The checks of the services, with real processes and sockets on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

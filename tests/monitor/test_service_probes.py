@@ -1,7 +1,5 @@
 """The probes of the started services, on real sockets."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

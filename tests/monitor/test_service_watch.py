@@ -1,7 +1,5 @@
 """The monitoring of services: when Pacemaker is queried, on which node, and which state gives events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

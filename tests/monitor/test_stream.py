@@ -3,8 +3,6 @@
 The node script runs locally, with fake corosync tools.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -1,7 +1,5 @@
 """Which states start a diagnosis, and how often."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, symptoms_of

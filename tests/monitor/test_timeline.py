@@ -1,7 +1,5 @@
 """The timeline's cells, and the past in the history."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The fixtures for 2.4.6 and 1.4.10 were recorded on real clusters. Those for 3.0.
 README of the fixtures).
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """What `status` says about two_node without fencing or without a delay."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.monitor.model import NodeView, Ring

@@ -1,7 +1,5 @@
 """corosync 1.4.2 with two rings, on which each node has two addresses and no name."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What instability changes for scripts, and when a flapping link counts as calm. The figures are the manual's."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cli.commands.status import CheckState, check_state

@@ -1,7 +1,5 @@
 """corotui runs on node1, and cannot log in to the other nodes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures for practice clusters: one shared cluster, and a factory for others."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Generator, Iterator
 from functools import cache
@@ -25,7 +23,7 @@ _WITHOUT_MONITOR = {
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     """Run each core test with a monitor attached to the cluster of its fixtures, which must not disturb a change."""
     clusters = [value for value in item.funcargs.values() if isinstance(value, PracticeCluster)]
     if not clusters or item.get_closest_marker("core") is None or item.path.name in _WITHOUT_MONITOR:

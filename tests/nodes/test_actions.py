@@ -1,7 +1,5 @@
 """Everyday actions and reboots on a running Pacemaker. tests/stack/pacemaker/ has the cases that need no daemon."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Iterator

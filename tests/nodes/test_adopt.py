@@ -1,7 +1,5 @@
 """Tests for `corotui new` and `corotui adopt` against a running cluster."""
 
-from __future__ import annotations
-
 import hashlib
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for `corotui apply` on real nodes: it changes either all nodes or none."""
 
-from __future__ import annotations
-
 import base64
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that no command runs a plan that became outdated while the confirmation prompt was open."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What a command may cost, as counts. A commit that raises a budget must give the reason."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

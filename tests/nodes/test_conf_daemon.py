@@ -1,7 +1,5 @@
 """Compare predictions with the daemon in the practice image. `tests/bench/fuzz_conf.py` runs longer comparisons."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The console on real nodes, driven by real keystrokes in a real terminal."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The doctor on nodes whose address is gone together with the carrier."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a service is, and what the services of a healthy cluster have newly logged, on real PostgreSQL and systemd."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The first day on each distribution, with its real package manager and repositories that follow its layout."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A few rounds of tests/bench/disturbed_changes.py, and a diagnosis, on replicated PostgreSQL and Pacemaker 2.1."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Installation, upgrade and rollback with Debian's real dnf and rpm, on a node that identifies itself as RHEL 9."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 `python -m tests.bench.doctor_table` runs the same check for every fault.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import subprocess

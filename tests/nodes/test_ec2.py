@@ -1,7 +1,5 @@
 """Fencing with the real fence_aws, through an emulator of EC2 that verifies keys and IAM policies."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The doctor's emergency steps on real nodes: splits, and the repairs of PostgreSQL."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Gather facts from real nodes, and verify that each finding disappears after its remedy runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The `facts`, `check` and `network` commands on practice nodes, including an unreachable node."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A prerequisite gets no tick if one of its programs gives no answer, or if its fix has no effect yet."""
 
-from __future__ import annotations
-
 import os
 import re
 

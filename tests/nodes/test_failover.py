@@ -1,7 +1,5 @@
 """Fencing is set up and tested on two nodes, with the real fence_ipmilan and simulated BMCs."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """From bare nodes to an address that has moved, with the console's keys only."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_address
 

@@ -1,7 +1,5 @@
 """What a user without rights can do on a node while corotui asks it: nothing that it says may become an answer."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """An operator who only follows the doctor, on PostgreSQL nodes that do not repair themselves."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """A sample of tests/bench/guided_setup.py that needs no release archive."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

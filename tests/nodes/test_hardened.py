@@ -1,7 +1,5 @@
 """A small hardened cluster that pcs has built. `tests/acceptance/` has the whole series."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.inherited.clusters import Setup, inherited_cluster

@@ -1,7 +1,5 @@
 """Read-only commands with a host in place of a cluster directory, against a running cluster."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import tomllib

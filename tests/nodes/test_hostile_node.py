@@ -1,7 +1,5 @@
 """Tests for a node whose tools print endless output, print escape sequences or hang. Other nodes are unaffected."""
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """Tests for the authkey and file permissions after `apply`, logged in as root and as a sudo user."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Run a few rounds of `tests/bench/kill_rounds.py`: kill a rollout at selected commands, then run `recover`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

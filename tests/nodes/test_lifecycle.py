@@ -1,7 +1,5 @@
 """Tests for restart, stop, start, key rotation and upgrade on real nodes, with quorum monitored throughout."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

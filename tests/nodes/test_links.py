@@ -1,7 +1,5 @@
 """Tests for link proposals and name resolution on real nodes, using `ip link add` and /etc/hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The new log lines, the Logs screen and the shell, on real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Tests for adding, removing, renaming and skipping nodes in a running cluster."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Following the doctor after nodes have moved for good. `tests.bench.moved_nodes` runs all situations."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Nodes like a new Ubuntu release in FIPS mode: uutils, sudo-rs, no Python, and only FIPS algorithms in sshd."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Tests for two operators who change the same nodes from different cluster directories."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Tests with Pacemaker: stopping resources needs confirmation, and resources run again after every change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

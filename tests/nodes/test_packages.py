@@ -1,7 +1,5 @@
 """Test the packages from `.ci/package` on the file system of a bare node, which is Debian without Python."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for changes to a running cluster: lower config_version, manual edits, and missing or changed addresses."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

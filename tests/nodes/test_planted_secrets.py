@@ -1,7 +1,5 @@
 """Tests that keys and passwords appear only in the files that are meant to hold them."""
 
-from __future__ import annotations
-
 import subprocess
 from itertools import chain
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Monitor and diagnose pmxcfs, with real corosync and the pmxcfs stand-in."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """End-to-end tests for starting, accessing, isolating and removing practice clusters."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for the simulated BMCs of practice nodes, with the real ipmitool in a node's network namespace."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Tests that kill `up` or `down` at various points. Every resource must be recorded, so that `down` removes it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for injecting and healing faults on real nodes. `test_doctor` covers the individual faults."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

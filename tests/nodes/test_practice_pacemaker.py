@@ -1,7 +1,5 @@
 """Tests that Pacemaker starts with the cluster on practice nodes and that the fence device resets a lost node."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui import practice as practice_clusters

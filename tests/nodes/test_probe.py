@@ -1,7 +1,5 @@
 """Probe real nodes that have Perl but no Python, with and without network faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

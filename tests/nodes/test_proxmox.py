@@ -1,7 +1,5 @@
 """Tests for rollouts where Proxmox VE distributes corosync.conf, with real corosync and a fake pmxcfs."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for `corotui qdevice` with a real corosync-qnetd: voting, quorum during the change, and rollback."""
 
-from __future__ import annotations
-
 import json
 import signal
 import time

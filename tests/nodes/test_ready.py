@@ -1,7 +1,5 @@
 """Tests for `corotui ready` on real clusters that are not compatible with corosync 3.2."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Test a typical operator workflow with Pacemaker on each supported Debian release."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Querying and monitoring real nodes, through the API and the commands."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess
@@ -36,7 +34,7 @@ NAMES = ("node1", "node2", "node3")
 
 
 @asynccontextmanager
-async def watched(practice: PracticeCluster) -> AsyncIterator[AsyncGenerator[Ring | RingEvent, None]]:
+async def watched(practice: PracticeCluster) -> AsyncIterator[AsyncGenerator[Ring | RingEvent]]:
     async with (
         connected(practice) as connections,
         aclosing(watch(connections, ExpectedRing(NAMES), interval=0.5)) as updates,

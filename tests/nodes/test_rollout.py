@@ -1,7 +1,5 @@
 """Tests for rollouts to running clusters, including failures, signals and lost terminals."""
 
-from __future__ import annotations
-
 import json
 import signal
 from pathlib import Path

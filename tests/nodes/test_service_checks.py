@@ -1,7 +1,5 @@
 """The manual's checks notice faults of real servers that Pacemaker does not notice."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """End-to-end tests that build corosync on one practice node and install it on three, including failures."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """End-to-end test of an RPM build: run `make rpm` on one node, install with dnf on two, and form a cluster."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """sudo, password logins and lost connections on real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

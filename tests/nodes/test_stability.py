@@ -1,7 +1,5 @@
 """Disturbances of a real ring that happen while corotui is not running."""
 
-from __future__ import annotations
-
 import json
 import time
 

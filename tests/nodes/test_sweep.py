@@ -1,7 +1,5 @@
 """A failed query is never an answer. `python -m tests.bench.sweep` repeats a violation."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

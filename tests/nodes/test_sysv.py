@@ -3,8 +3,6 @@
 The daemon is a fake; see tests/support/nodes/standin_1_4.py.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

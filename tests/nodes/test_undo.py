@@ -1,7 +1,5 @@
 """Tests for changes that fail after the commit: they are rolled back automatically and the cause is reported."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Watching never disturbs: no read-only command creates a process that a start script takes for the daemon."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

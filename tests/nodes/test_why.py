@@ -1,7 +1,5 @@
 """`corotui why` on real nodes."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Fixtures for practice cluster tests that start no nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the set-up of simulated BMCs. No node is booted."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

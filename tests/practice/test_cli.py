@@ -1,7 +1,5 @@
 """Tests for the arguments, output and exit codes of `corotui practice`, with a fake practice cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Tests that the benchmark of disturbed changes finds each violation in the evidence of a round."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

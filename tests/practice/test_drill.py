@@ -1,7 +1,5 @@
 """Tests for starting, answering and ending drills. No real fault is injected."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

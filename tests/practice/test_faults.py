@@ -1,7 +1,5 @@
 """Tests for the fault scripts and for parsing a node's view of the membership."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

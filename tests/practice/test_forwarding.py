@@ -1,7 +1,5 @@
 """Tests for the forwarding rules in the host's firewall, using real nft in a private network namespace."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Tests for adding nodes to a practice cluster. No node is booted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace

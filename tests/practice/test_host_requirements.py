@@ -1,7 +1,5 @@
 """Tests that an unsuitable host is refused with a reason and without changes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

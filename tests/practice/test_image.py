@@ -1,7 +1,5 @@
 """Tests that images are built once and atomically. A test script replaces debootstrap."""
 
-from __future__ import annotations
-
 import os
 import signal
 import stat

@@ -1,7 +1,5 @@
 """Tests for refusals and removals that depend only on the records. No node is booted."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from dataclasses import replace

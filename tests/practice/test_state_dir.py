@@ -1,5 +1,4 @@
-from __future__ import annotations
-
+import ipaddress
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -54,7 +53,6 @@ def test_lock_is_released_when_holder_is_killed(state: Path) -> None:
 
 
 def test_free_slot_skips_subnets_used_by_other_clusters_or_the_host(monkeypatch: pytest.MonkeyPatch) -> None:
-    import ipaddress
 
     known = [ipaddress.IPv4Network("10.79.2.0/24"), ipaddress.IPv4Network("192.0.2.0/24")]
     monkeypatch.setattr(network, "_local_networks", lambda: known)

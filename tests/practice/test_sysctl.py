@@ -1,7 +1,5 @@
 """Tests for raising and restoring kernel settings, using temporary files in place of /proc/sys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

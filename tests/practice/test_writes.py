@@ -1,7 +1,5 @@
 """Tests for the evaluation of the database client's log."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Provide the three fake machines that the rollout tests use."""
 
-from __future__ import annotations
-
 from tests.support.rollout.fixtures import machines
 
 __all__ = ["machines"]

@@ -1,7 +1,5 @@
 """Every finding code and refusal code of a released version is still emitted for an input that triggered it then."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.released_recordings import RELEASES, document

@@ -1,7 +1,5 @@
 """Tests that offline commands handle recorded inputs as released versions did: codes, JSON keys and limits."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that each flag of a release, and each abbreviation that the release accepted, still means the same flag."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that programs written for a released version keep working: no part of its interface is removed or changed."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

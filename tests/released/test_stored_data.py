@@ -1,7 +1,5 @@
 """Tests that data from released versions can be read: directories, interrupted rollouts, reports, practice records."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

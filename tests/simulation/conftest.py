@@ -1,7 +1,5 @@
 """The simulated cluster needs Pacemaker's tools from the images of the practice nodes."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

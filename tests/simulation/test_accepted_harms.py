@@ -1,7 +1,5 @@
 """No kind of change, and no recovery, does more harm than the operator has accepted."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The commands for everyday actions, on a simulated cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """An action stays open for `recover` only if it is unknown whether its command has run."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import Start

@@ -1,7 +1,5 @@
 """A careless operator follows the doctor. No step may act against the evidence."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from xml.etree import ElementTree as ET
 

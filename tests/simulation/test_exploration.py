@@ -1,7 +1,5 @@
 """A seeded sample of the exploration, and the proof that each invariant can fail."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """The verdicts of failover cases, and what follows from them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import Driver, Start

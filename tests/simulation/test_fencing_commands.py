@@ -1,7 +1,5 @@
 """`corotui fencing add` and `remove`, on a simulated cluster."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

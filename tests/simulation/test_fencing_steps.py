@@ -1,7 +1,5 @@
 """What `fencing add` does after a failure or an interruption in each of its steps."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.changes import changes_of

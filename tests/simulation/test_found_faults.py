@@ -1,7 +1,5 @@
 """Scenarios in which a change can easily violate an invariant."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.changes import changes_of

@@ -1,7 +1,5 @@
 """A dangerous intermediate state ends on the nodes, even if corotui is killed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Maintenance mode ends only when nothing unplanned would happen, and the result is compared with the plan."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

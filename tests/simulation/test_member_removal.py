@@ -1,7 +1,5 @@
 """The removal of a node that runs services, of a dead node, and of the third node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Moves on the simulated cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.engine.observe.outages import ServiceObserver

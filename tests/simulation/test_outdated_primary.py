@@ -1,7 +1,5 @@
 """The primary crashes, and then its successor does, before any fix has set a hold."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.emergencies import cause_emergency

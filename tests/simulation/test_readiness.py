@@ -1,7 +1,5 @@
 """A step waits while Pacemaker is busy or unknown, and does not run if that lasts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.agents import AgentFault

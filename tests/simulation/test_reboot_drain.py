@@ -1,7 +1,5 @@
 """A reboot stops a node only after its services have moved as planned."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import Start

@@ -1,7 +1,5 @@
 """The recovery of a reboot in a cluster that has changed since."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

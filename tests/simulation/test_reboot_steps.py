@@ -1,7 +1,5 @@
 """What a reboot does after a failure or an interruption in each of its steps."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.engine.record.journal import RunState

@@ -1,7 +1,5 @@
 """The steps that `recover` announces are those that it then runs."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import KILLED, Start

@@ -1,7 +1,5 @@
 """The probe and the report of a reboot, a move and a failover test."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from unittest.mock import AsyncMock

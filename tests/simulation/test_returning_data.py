@@ -1,7 +1,5 @@
 """Pacemaker is not started on a node whose database would get it fenced, and a stale standby needs a flag."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import Start

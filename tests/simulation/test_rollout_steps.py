@@ -1,7 +1,5 @@
 """What a disturbed rollout reports, and in which state it leaves the nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.changes import changes_of

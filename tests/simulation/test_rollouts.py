@@ -1,7 +1,5 @@
 """Disturbed rollouts on the simulated cluster. `run_safely` checks the invariants of every run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """A service's check and probe govern each kind of change."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

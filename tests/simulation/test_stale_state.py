@@ -1,7 +1,5 @@
 """A plan starts from what really runs, and not from Pacemaker's last results."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A colleague sees and recovers a change from another directory."""
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

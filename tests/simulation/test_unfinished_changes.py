@@ -1,7 +1,5 @@
 """Which changes stay open, and what is possible meanwhile."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.simulation.driver import KILLED, Start

@@ -1,7 +1,5 @@
 """Starting a command through various login shells and sudo, and handling its output."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A call of corosync's program that starts no daemon must not look like the daemon to a start script."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Parallel operations on nodes: errors stay with their node, and operations stop at a safe point."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

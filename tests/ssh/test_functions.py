@@ -1,7 +1,5 @@
 """The shared shell functions, including daemon detection and journal filtering."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One prompt for the unknown host keys of several nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

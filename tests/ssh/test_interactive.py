@@ -1,7 +1,5 @@
 """The command that opens a shell on a node."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The local shell."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import subprocess

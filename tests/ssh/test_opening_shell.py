@@ -1,7 +1,5 @@
 """The shell that connects on its first use."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import pytest

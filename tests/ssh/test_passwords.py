@@ -1,7 +1,5 @@
 """Logins with passwords and one-time codes, and which answers are reused on the next connection."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The import of asyncssh starts no program, and finds the same optional libraries."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Prompts appear one at a time, and their answers are cached."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

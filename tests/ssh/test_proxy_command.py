@@ -1,7 +1,5 @@
 """The messages of a ProxyCommand that fails."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 

@@ -1,7 +1,5 @@
 """Remote scripts, their output sections, and the timeouts of their tools."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

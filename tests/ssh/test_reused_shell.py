@@ -1,7 +1,5 @@
 """Finding the end of a command's output in the stream of a reused shell."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.ssh.reused_shell import MarkedOutput

@@ -1,7 +1,5 @@
 """Passwords are wiped from memory after use, and never reach a core dump."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import secrets

@@ -1,7 +1,5 @@
 """A tool that fails inside a query is reported, whatever the script does with its exit code."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans everyday actions for CIB files."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from corotui.changes.actions.model import ActionPlan

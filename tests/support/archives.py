@@ -1,7 +1,5 @@
 """Build tar archives in memory."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Assertions shared by the tests of several packages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 

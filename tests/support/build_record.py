@@ -1,7 +1,5 @@
 """Records that the builds from release archives have passed, so that --all can omit them until their code changes."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Sequence

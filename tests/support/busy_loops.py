@@ -1,7 +1,5 @@
 """Generate CPU load for measurements on a busy machine."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager

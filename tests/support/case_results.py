@@ -1,7 +1,5 @@
 """Builds the results of failover tests."""
 
-from __future__ import annotations
-
 from corotui.changes.failover_test.model import CaseChoice, CasePlan, CaseResult, CaseVerdict, FailoverCase
 
 NODES = ("node1", "node2", "node3")

@@ -1,7 +1,5 @@
 """States of a three-node cluster, and helpers that turn them into events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

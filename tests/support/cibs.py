@@ -1,7 +1,5 @@
 """Builds small CIBs, and evaluates them with the real tools of one Pacemaker version."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass

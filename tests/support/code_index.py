@@ -3,8 +3,6 @@
 python -m tests.support.code_index
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.conf.codes import CODES

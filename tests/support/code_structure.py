@@ -1,7 +1,5 @@
 """Analyze the structure of the source code without importing it."""
 
-from __future__ import annotations
-
 import ast
 import gc
 from collections import defaultdict

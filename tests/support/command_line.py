@@ -1,7 +1,5 @@
 """Run corotui commands in the test process or in a shell."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Cache Python bytecode for the processes that tests start."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

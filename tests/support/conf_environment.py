@@ -1,7 +1,5 @@
 """A corosync.conf, and node facts that contradict it."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from corotui.stack.facts.model import Address, Cloud, Interface, NodeFacts

@@ -1,7 +1,5 @@
 """For each diagnostic code, a file that triggers it and a nearly identical file that does not."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from corotui.conf.host import Host

@@ -1,7 +1,5 @@
 """Complete files and a host for tests of predicted daemon results."""
 
-from __future__ import annotations
-
 from corotui.conf.host import Host
 
 TWO = b"""totem {

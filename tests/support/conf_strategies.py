@@ -1,7 +1,5 @@
 """Hypothesis strategies for the text of corosync.conf."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 _PIECES = st.sampled_from(

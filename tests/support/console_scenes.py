@@ -1,7 +1,5 @@
 """Every pane and dialog in its typical states, for snapshots and benchmarks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, replace
 from typing import Any

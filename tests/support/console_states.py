@@ -1,7 +1,5 @@
 """Workflow states for every step in several conditions, for console tests."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Status output with a known truth: the real crm_mon prints seeded CIBs, and the text is then damaged."""
 
-from __future__ import annotations
-
 import html
 import json
 import quopri

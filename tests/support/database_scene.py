@@ -1,7 +1,5 @@
 """A recorded PostgreSQL cluster whose nodes a test can crash, hold and lose."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

@@ -1,7 +1,5 @@
 """Validate the `--json` output of commands against the schemas from `corotui schema`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """The logs of a node that a firewall has cut off, and their incidents with a diagnosis from that time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.basis import SEEN

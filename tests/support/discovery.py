@@ -1,7 +1,5 @@
 """Replaces the network access of the cluster discovery."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Helpers that let the doctor's tests check the values in a finding without depending on its wording."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -5,8 +5,6 @@ The sentences that a release prints for them are recorded with that release on t
     python -m tests.support.event_scenarios > tests/fixtures/ring/events-COMMIT.json
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

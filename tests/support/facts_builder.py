@@ -1,7 +1,5 @@
 """Build NodeFacts for tests of findings and link proposals."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
 from typing import Any

@@ -1,7 +1,5 @@
 """States of a failover test in the console."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.changes.failover_test.model import (

@@ -1,7 +1,5 @@
 """Test doubles for the functions through which a workflow reaches the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

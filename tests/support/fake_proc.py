@@ -1,7 +1,5 @@
 """A fake /proc directory for scripts that read it through the PROC variable."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

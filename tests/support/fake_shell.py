@@ -1,7 +1,5 @@
 """The test double for Shell. A handler function answers each request, like httpx's MockTransport."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

@@ -1,13 +1,10 @@
 """A fake workflow that shows given states, records its calls and contacts no node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from types import MappingProxyType
 
 from corotui.changes.actions.model import CHANGE, ActionPlan, ActionStep
 from corotui.changes.actions.requests import ActionRequest
@@ -84,7 +81,7 @@ class FakeDescriptions:
     """Returns the same description for every service."""
 
     description = Description(NOW, (), (), ())
-    values: Mapping[str, Mapping[str, str]] = MappingProxyType({})
+    values: Mapping[str, Mapping[str, str]] = frozendict()
 
     async def describe(self, resources: object) -> Description:
         return self.description
@@ -304,7 +301,7 @@ class FakeWorkflow(Workflow):
         await self._work("watch")
         await asyncio.Event().wait()
 
-    async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
+    async def logged_lines(self) -> AsyncGenerator[LoggedLine]:
         for line in self.log:
             yield line
         await asyncio.Event().wait()

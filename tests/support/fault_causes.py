@@ -1,7 +1,5 @@
 """The expected first finding for each practice fault, injected into node3 of three nodes with two links."""
 
-from __future__ import annotations
-
 CAUSES = {
     "host-firewall": "host-firewall node3",
     "host-firewall-out": "host-firewall-out node3",

@@ -1,7 +1,5 @@
 """Nodes that are directories, with a scripted fence agent. The real scripts run on them, and contact no network."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

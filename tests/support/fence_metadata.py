@@ -1,7 +1,5 @@
 """The metadata of two imaginary fence agents: one for a BMC, and one for a device with plugs."""
 
-from __future__ import annotations
-
 from corotui.stack.power.metadata import AgentMetadata, AgentParameter
 
 _ACTIONS = ("on", "off", "reboot", "status", "monitor")

@@ -1,7 +1,5 @@
 """Short logs of fencings, in the form that `tests.support.incident_logs.log_set` reads."""
 
-from __future__ import annotations
-
 _LOSS = """
     104 ac corosync [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
     108 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2

@@ -1,7 +1,5 @@
 """States of the console's Fencing step."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

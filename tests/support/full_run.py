@@ -4,8 +4,6 @@
 often share a cluster.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

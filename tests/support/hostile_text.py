@@ -1,7 +1,5 @@
 """Samples of text that a terminal would interpret, hide or reorder, and a check for such characters in output."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace

@@ -1,7 +1,5 @@
 """Write short logs for the incident analysis."""
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Incident
 from corotui.stack.logs.model import LogLine, LogSet, LogSource, NodeLogs

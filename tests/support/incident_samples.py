@@ -1,7 +1,5 @@
 """Incident reports for the tests of their views."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.diagnosis.incidents import model

@@ -5,8 +5,6 @@
 Python modules are not part of the interface. If code moves, update only the imports in this file.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json
@@ -110,7 +108,7 @@ def _commands() -> Iterator[tuple[str, dict[str, str]]]:
 
 def _describe_arity(action: argparse.Action) -> str:
     counts = {None: "a value", 0: "", "?": "a value or none", "*": "any number", "+": "one or more", "A...": "a verb"}
-    # Only Python 3.11 marks the remainder of a command line as required. It may be empty in all versions.
+    # The recording marks the remainder of a command line as required, although it may be empty.
     is_required = (action.required and action.nargs not in ("?", "*")) or action.nargs == argparse.REMAINDER
     default = "" if action.default in (None, False, "", argparse.SUPPRESS) else f", else {action.default}"
     return f"{counts.get(action.nargs, str(action.nargs))}{default}{', required' if is_required else ''}"

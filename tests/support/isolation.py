@@ -1,7 +1,5 @@
 """Keeps this machine's programs and files from the scripts that tests run for fake nodes."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import re

@@ -1,7 +1,5 @@
 """List the keys of JSON documents at every depth. Imports nothing of corotui, so that recorders can use it too."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

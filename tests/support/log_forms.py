@@ -1,7 +1,5 @@
 """The forms in which people pass on a log. Each function takes the lines of `journalctl -o short-iso-precise`."""
 
-from __future__ import annotations
-
 import csv
 import html
 import io

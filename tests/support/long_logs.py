@@ -1,7 +1,5 @@
 """The lines of whole incidents, from which tests put a long log together. See `incident_logs.py` for their form."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -11,8 +11,6 @@ A node is a list of `INTERFACE WORD…` lines, in which `{n}` is the node number
 A line `name IP…` sets the addresses that the node's own name resolves to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface, ip_network

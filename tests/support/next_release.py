@@ -1,7 +1,5 @@
 """Recorded output of the corosync 3.2 development branch and of 3.1.9 for files that older releases accept."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,14 +1,12 @@
 """Opens the console on a fake workflow and reads its screen."""
 
-from __future__ import annotations
-
 import asyncio
 import unicodedata
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from textual import events
 from textual.pilot import Pilot
@@ -30,7 +28,6 @@ from tests.support.states import NOW
 
 asyncio.run(import_remaining_modules())  # otherwise the first test would wait for the imports in mid-test
 dialogs.PAUSE = 0.01  # tests wait for a prompt before they answer it
-T = TypeVar("T")
 _ROUNDS = 3  # a message and two levels of follow-up messages
 _CHARACTERS = {"space": " ", "question_mark": "?", "colon": ":", "slash": "/"}
 
@@ -90,7 +87,7 @@ class Console:
             while not condition():
                 await self.settle()
 
-    async def open_prompt(self, question: Coroutine[object, object, T]) -> asyncio.Task[T]:
+    async def open_prompt[T](self, question: Coroutine[object, object, T]) -> asyncio.Task[T]:
         """Open an ssh prompt and return the task that waits for its answer."""
         task = asyncio.create_task(question)
         await self.settle()

@@ -1,7 +1,5 @@
 """A real workflow on fake nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from corotui.changes.quorum_device.request import DeviceRequest

@@ -1,7 +1,5 @@
 """Workflow states of running clusters with services, for the overview."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.finding import Severity

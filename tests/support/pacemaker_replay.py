@@ -1,7 +1,5 @@
 """Replays what Pacemaker and the logs replied to the doctor on practice nodes."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Run Pacemaker's real tools on CIB files, in each tested release. No daemon is started."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import re

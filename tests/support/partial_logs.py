@@ -1,7 +1,5 @@
 """Damage recorded logs as people do, and find where the answer contradicts the answer from the full logs."""
 
-from __future__ import annotations
-
 import gzip
 import random
 from collections.abc import Iterator, Mapping, Sequence

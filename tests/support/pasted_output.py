@@ -1,7 +1,5 @@
 """The output of commands, as an operator pastes it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

@@ -1,7 +1,5 @@
 """The output of the ping script, as recorded with iputils on Debian 13."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 _HEAD = "PING {0} ({0}) 56(84) bytes of data. --- {0} ping statistics --- "

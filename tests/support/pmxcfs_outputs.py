@@ -1,7 +1,5 @@
 """Outputs of the shell function `pmxcfs_state`, in the form that pve-cluster 9.1 produces."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

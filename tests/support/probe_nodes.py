@@ -1,7 +1,5 @@
 """Probe nodes that run as local processes with a restricted set of programs."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import sys

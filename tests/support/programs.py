@@ -1,7 +1,5 @@
 """Locate external programs that tests need and that may not be installed."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The project's metadata, and the place for what the tests download or build."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

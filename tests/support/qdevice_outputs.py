@@ -1,7 +1,5 @@
 """Quorum device output recorded on real nodes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Workflow states of a rolling reboot, derived from journal records as in the product."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

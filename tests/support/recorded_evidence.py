@@ -1,7 +1,5 @@
 """Output recorded from three healthy nodes (corosync 3.1.7, Debian 12), with methods that simulate faults."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

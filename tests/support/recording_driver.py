@@ -1,7 +1,5 @@
 """An emulated terminal that counts the console's output and shows the resulting screen."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any  # drivers and pilots do not care what their app returns

@@ -1,7 +1,5 @@
 """Read the recordings of released versions."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from pathlib import Path

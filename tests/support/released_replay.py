@@ -4,8 +4,6 @@ Reports go through the command line. The other inputs are the arguments of pure 
 release. If one of these functions or fields is renamed, follow it here; the recordings stay as they are.
 """
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import contextlib
@@ -209,7 +207,7 @@ def _decode(hint: Any, value: Any) -> Any:
     if origin is tuple and isinstance(value, str):  # the key of a mapping
         value = ast.literal_eval(value)
     if origin is tuple and Ellipsis not in arguments:
-        return tuple(map(_decode, arguments, value))
+        return tuple(map(_decode, arguments, value, strict=False))
     items = tuple(_decode(arguments[0], item) for item in value)
     return frozenset(items) if origin is frozenset else items
 

@@ -1,7 +1,5 @@
 """Replies that databases gave on practice nodes, without their unrelated counters."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Builds the evidence for a review, and the review from it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 

@@ -1,7 +1,5 @@
 """The past that short logs of corosync give, or the recorded series of faults."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.directory.directory import Directory

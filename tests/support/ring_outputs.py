@@ -1,7 +1,5 @@
 """Recorded tool output and test doubles for the ring package."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What is known from earlier runs: which tests have passed with the present code, and how long each file takes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

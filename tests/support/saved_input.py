@@ -1,7 +1,5 @@
 """Short logs and statuses for `doctor --from`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from corotui.cluster.subject import Role

@@ -1,7 +1,5 @@
 """Cluster states for the exporter, and the text that a scrape returns for them."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A terminal emulator for reading the console's output. It wraps pyte and filters out unsupported sequences."""
 
-from __future__ import annotations
-
 import re
 from codecs import getincrementaldecoder
 

@@ -3,8 +3,6 @@
 The SVG uses no script, so it also animates when embedded as an image. Identical lines are stored only once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from itertools import groupby

@@ -1,7 +1,5 @@
 """A node that runs corotui's real scripts on a temporary root, with shell scripts in place of its tools."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

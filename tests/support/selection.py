@@ -4,8 +4,6 @@ Each test is in one group: that of its first marker in GROUPS, or else "quick". 
 all their tests, except the two series.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections import Counter

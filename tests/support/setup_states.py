@@ -1,7 +1,5 @@
 """Workflow states of three machines during the set-up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.conf.document import parse

@@ -1,7 +1,5 @@
 """Simulate a probe's observations for a given set of network faults."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

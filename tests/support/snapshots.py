@@ -5,8 +5,6 @@
 regenerates them. Review the diff before committing it.
 """
 
-from __future__ import annotations
-
 import os
 from difflib import unified_diff
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Cluster states with a past: from the journals of a recorded series of faults, or generated for a whole week."""
 
-from __future__ import annotations
-
 import json
 import lzma
 import random

@@ -1,7 +1,5 @@
 """Builds the stack above corosync for planner tests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

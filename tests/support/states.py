@@ -1,7 +1,5 @@
 """Workflow states with three nodes. tests/support/console_states.py has the states for complete screens."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from typing import Any

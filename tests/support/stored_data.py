@@ -1,7 +1,5 @@
 """What stored.sh has printed for real instances. "promoted" is the standby of "crashed-primary" after its promotion."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

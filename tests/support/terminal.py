@@ -1,7 +1,5 @@
 """Runs a console in its own pseudo-terminal, sends it keys and reads its screen."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Tests for the outage calculation that the node tests rely on."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.nodes.quorum_watch import QuorumSample, seconds_without_quorum

@@ -1,7 +1,5 @@
 """The terminal emulator that other tests use to read screens."""
 
-from __future__ import annotations
-
 from tests.support.screen_emulator import Screen
 
 

@@ -1,7 +1,5 @@
 """The README's animation, which `python -m tests.recording` generates."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from xml.etree import ElementTree as ET
 

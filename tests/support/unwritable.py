@@ -1,7 +1,5 @@
 """Make a directory tree unwritable for the duration of a test."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

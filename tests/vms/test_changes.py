@@ -1,7 +1,5 @@
 """Tests that corotui's changes reset exactly the guests that their plans announce."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

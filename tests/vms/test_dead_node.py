@@ -1,7 +1,5 @@
 """Tests that following the doctor restores the service after a node's death, with disk-based SBD."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests with real DRBD while a client writes. The agent's monitors are rare, so only DRBD itself shows a break."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

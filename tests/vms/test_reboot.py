@@ -1,7 +1,5 @@
 """Tests that `corotui reboot` patches a cluster with diskless SBD without a reset."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Plan changes from the recorded replies of real SBD and DLM nodes, and compare the plans with what happened."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

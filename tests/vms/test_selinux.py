@@ -1,7 +1,5 @@
 """Every file that corotui installs has the SELinux label of its path. The policy is Debian's, and is not enforced."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.directory.directory import Directory

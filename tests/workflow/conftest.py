@@ -1,7 +1,5 @@
 """Fixtures with three fake machines and a cluster directory, shared with the rollout tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.directory.directory import Directory

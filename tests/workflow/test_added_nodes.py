@@ -1,7 +1,5 @@
 """A node that joins a running cluster passes the same steps as the first nodes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Saving and approving the check of a service."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

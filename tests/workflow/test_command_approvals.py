@@ -1,7 +1,5 @@
 """One store of approvals for all commands of cluster.toml, and the prompts of both interfaces."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Values that are derived from the workflow state: findings, step statuses and the action of the Enter key."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The discovery of a cluster through one node: its peers' hosts, their SSH settings, and the unsaved directory."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import tomllib

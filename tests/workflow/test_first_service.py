@@ -1,7 +1,5 @@
 """The way from a new cluster with Pacemaker to an address that has moved."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address
 

@@ -1,7 +1,5 @@
 """Fixes that start or restart a daemon are planned and run like `corotui start` and `corotui restart`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from unittest.mock import AsyncMock

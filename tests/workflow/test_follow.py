@@ -1,7 +1,5 @@
 """Following a change that another corotui process runs in the same directory."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """An installation outlasts its terminal, and another console shows its progress or its result."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Generating corosync.conf from chosen links. In an existing file, only the addresses change."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Monitoring reads the logs after a change, and reports the fencings in them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Sequence
@@ -52,7 +50,7 @@ class Reader:
 async def test_departure_waits_for_the_logs_and_is_reported_as_a_fencing() -> None:
     reader = Reader()
 
-    async def changes() -> AsyncGenerator[Ring | RingEvent, None]:
+    async def changes() -> AsyncGenerator[Ring | RingEvent]:
         healthy = ring_of(*NAMES)
         for _ in range(3):
             yield healthy
@@ -85,7 +83,7 @@ async def test_return_of_a_lost_node_is_reported_after_its_fencing() -> None:
     reader = Reader()
     node3 = EventFields(nodes=("node3",))
 
-    async def changes() -> AsyncGenerator[Ring | RingEvent, None]:
+    async def changes() -> AsyncGenerator[Ring | RingEvent]:
         yield ring_of(*NAMES[:2])
         yield RingEvent(time.time(), EventKind.NODE_LOST, node="node3", fields=node3)
         yield RingEvent(time.time(), EventKind.NODE_JOINED, node="node3", fields=node3)

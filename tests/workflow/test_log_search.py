@@ -1,7 +1,5 @@
 """The logs are searched only if the first tier or the quick test gives a reason."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest.mock import AsyncMock

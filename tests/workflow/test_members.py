@@ -1,7 +1,5 @@
 """Adding, removing, renaming and skipping nodes in a workflow on fake machines."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

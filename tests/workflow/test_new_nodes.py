@@ -1,7 +1,5 @@
 """Host names for nodes that were given by address, and adding several nodes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A join, a fix, a start and a recovery on Proxmox VE run only after /etc/pve has been saved on each side."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from functools import partial
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """Copying the nodes' corosync.conf into the directory, and undoing that."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

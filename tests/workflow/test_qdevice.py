@@ -1,7 +1,5 @@
 """Rollback of a quorum device change that fails or is stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """The workflow's watch records the history and starts with its recent events."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -47,7 +45,7 @@ async def until(workflow: Workflow, condition: Callable[[WorkflowState], object]
 
 
 @asynccontextmanager
-async def watching(workflow: Workflow) -> AsyncGenerator[None, None]:
+async def watching(workflow: Workflow) -> AsyncGenerator[None]:
     """Run the console's watch, and cancel it on exit."""
     watch = asyncio.create_task(workflow.ring.watch())
     try:
@@ -119,7 +117,7 @@ async def test_event_during_monitoring_gap_is_reported_once(
     left = legacy_event(time.time() - 60, "node3 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.JOURNAL]}")
     in_journals = [(left,), (), ()]  # there was no gap before the watch
 
-    async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
+    async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent]:
         ring = merge_views([node_view("node1")], ExpectedRing(("node1",)))
         yield ring
         yield ring
@@ -142,7 +140,7 @@ async def test_event_after_slow_login_is_not_marked_as_inferred(
 ) -> None:
     left = legacy_event(time.time(), "node3 left", detail="2 members")
 
-    async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
+    async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent]:
         yield merge_views([node_view("node1")], ExpectedRing(("node1",)))
         yield left
         await asyncio.Event().wait()

@@ -1,7 +1,5 @@
 """Rollouts in a workflow: progress, refusals, recovery, and following from another process."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Data saved between sessions: state.db never contains the cluster key, and undo restores files exactly."""
 
-from __future__ import annotations
-
 import secrets
 import sqlite3
 import stat

@@ -1,7 +1,5 @@
 """A setup step passes only when it is verified, for the Enter key and for `apply` alike."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Typed updates of the workflow state, and how an operation reports a failure."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 

@@ -1,7 +1,5 @@
 """The monitor diagnoses a fault in the background."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """The setup tries the fix of a firewall that only probably drops the probe's packets, and calls that a test."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

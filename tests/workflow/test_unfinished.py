@@ -1,7 +1,5 @@
 """A running or interrupted change in the cluster state, and in the fixes that findings offer."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

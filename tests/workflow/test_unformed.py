@@ -1,7 +1,5 @@
 """A cluster before its first rollout: the draft of corosync.conf, the events and the summaries."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

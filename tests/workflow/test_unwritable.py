@@ -1,7 +1,5 @@
 """The workflow in a cluster directory that cannot be written."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.events import Event, StepChanged

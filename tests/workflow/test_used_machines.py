@@ -1,7 +1,5 @@
 """The set-up tests what its later steps assume about a machine that was used before."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

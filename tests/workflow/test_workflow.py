@@ -1,7 +1,5 @@
 """What a workflow writes to its directory, saves for the next session, and reports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Decides where a floating address fits, and tests whether another machine has it. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from ipaddress import ip_address

@@ -4,8 +4,6 @@ Pacemaker's "Started" means only that the node's own interface has the address. 
 still drop its packets, and another machine can answer for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs an approved everyday action, or its recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from corotui.changes.actions.model import ActionPlan

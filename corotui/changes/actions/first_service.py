@@ -1,7 +1,5 @@
 """Plans the last steps of a set-up, before they are simulated: a trial without fencing, and the first address. Pure."""
 
-from __future__ import annotations
-
 from corotui.changes.actions.model import CHANGE, ActionPlan, ActionStep
 from corotui.changes.actions.requests import AddressRequest, TrialRequest
 from corotui.engine.approve.refusal import Refusal

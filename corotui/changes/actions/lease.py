@@ -1,7 +1,5 @@
 """Renews the constraints of a move while its command is running."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Sequence

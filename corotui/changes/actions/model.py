@@ -1,7 +1,5 @@
 """The requests and the plan of an everyday action."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from corotui.changes.actions.requests import (

@@ -5,8 +5,6 @@ harm than a ban if it is left behind, because Pacemaker can still recover the se
 its effect if the service fails on the target.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

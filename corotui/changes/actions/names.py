@@ -1,7 +1,5 @@
 """Finds the nodes, services and resources that a request names. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
 from corotui.cluster.short_names import full_name
 from corotui.engine.predict.sample import Sample

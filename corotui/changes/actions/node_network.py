@@ -1,7 +1,5 @@
 """Reads the subnets of a node, and lets the node search for an address with ARP or NDP."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.classes import dataclass

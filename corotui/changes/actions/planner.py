@@ -1,7 +1,5 @@
 """Plans an everyday action: reads Pacemaker's state, chooses the steps, and simulates them. Changes nothing."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace

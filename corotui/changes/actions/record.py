@@ -3,8 +3,6 @@
 The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -62,7 +60,7 @@ def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON
         request = _request_from_json(action["request"])
         inverse = _request_from_json(action["inverse"]) if action["inverse"] else None
         return ActionRecord(request, inverse, str(action["moved_resource"]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
 
 

@@ -4,8 +4,6 @@ The recovery is planned from the cluster's present state, like any other action.
 known to have run, because another operator may have changed the setting since.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The requests for the everyday actions, and for the last steps of a set-up."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from ipaddress import ip_address
 

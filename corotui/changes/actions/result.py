@@ -1,7 +1,5 @@
 """Compares the result of an everyday action with its plan, and describes it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.changes.actions.model import ActionPlan

@@ -1,7 +1,5 @@
 """Runs the steps of an everyday action under supervision."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
@@ -9,7 +7,6 @@ from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from corotui.changes.actions.lease import MoveLease
 from corotui.changes.actions.model import APPLIED, RELEASE, ActionPlan, ActionStep
@@ -44,8 +41,6 @@ from corotui.stack.pacemaker.moves import MoveConstraint, lifetime_of, move_cons
 from corotui.stack.pacemaker.placement import constraint_subject, hosts_of
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.status import Pacemaker
-
-T = TypeVar("T")
 
 _RECOVERED_AFTER = 10.0
 """Seconds for which the service of a failed move must work, if Pacemaker is still busy with the failed instance."""
@@ -158,7 +153,7 @@ class ActionRun:
         controller = assumed.own_name(assumed.pacemaker.dc)
         return sorted(self._nodes, key=lambda name: name != controller)
 
-    async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
+    async def _wait[T](self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         """Wait for `work`. While a move has constraints, `_watch_interruption` handles the first Ctrl+C."""
         unless = self._release_now if self._is_pinned else None
         return await self._supervisor.waits.wait(what, limit, work, unless=unless, is_patient=self._is_pinned)

@@ -1,7 +1,5 @@
 """Plans the steps of standby, maintenance and cleanup, before they are simulated. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.actions.model import CHANGE, ActionPlan, ActionStep

@@ -1,7 +1,5 @@
 """Decides whether a move that has begun can still succeed. Pure."""
 
-from __future__ import annotations
-
 from corotui.changes.actions.model import ActionPlan
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.cib_xml import CibCopy

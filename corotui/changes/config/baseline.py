@@ -1,7 +1,5 @@
 """What the cluster directory knew about the members before another tool may have changed them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from corotui.changes.config.members import MemberRegistry, MemberState

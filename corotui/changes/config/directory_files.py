@@ -1,7 +1,5 @@
 """Detects changes to cluster.toml and corosync.conf in the cluster directory between planning and execution."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.directory.directory import Directory

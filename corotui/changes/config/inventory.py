@@ -3,10 +3,7 @@
 The same queries run on the members and on the new node, so that the planner can compare them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field
 from functools import partial
 
 from corotui.changes.config.node_secrets import DEVICE_DATABASE, NODE_SECRETS
@@ -137,7 +134,7 @@ class Inventory:
     active: frozenset[str] = frozenset()
     masked: frozenset[str] = frozenset()
     programs: frozenset[str] = frozenset()
-    files: Mapping[str, FileInfo] = field(default_factory=dict)
+    files: Mapping[str, FileInfo] = frozendict()
     missing_directories: tuple[str, ...] = ()
     pacemaker_options: frozenset[str] = frozenset()
     """The PCMK_ assignments in Pacemaker's environment file."""
@@ -156,7 +153,7 @@ class Equipment:
     """True if a process has the watchdog device open."""
     watchdog_is_temporary: bool = False
     """True if the watchdog is the softdog module and nothing loads the module at boot."""
-    disks: Mapping[str, str] = field(default_factory=dict)
+    disks: Mapping[str, str] = frozendict()
     """The UUID in the header of each readable SBD disk. It is "" for a header that has no UUID."""
     agents: frozenset[str] = frozenset()
 

@@ -13,8 +13,6 @@ A rollback goes through the same stages backwards. All files follow from the pre
 compute them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import IntEnum
 

@@ -3,8 +3,6 @@
 A node that is deleted from cluster.toml still runs corosync. To stop it, corotui has to remember how to reach it.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterable, Mapping

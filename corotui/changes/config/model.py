@@ -1,7 +1,5 @@
 """The plan of a rollout."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field, replace
 from typing import NamedTuple
@@ -168,9 +166,9 @@ class Plan:
     """The log files that the configuration specifies."""
     ring_limit: float = 60.0
     """The timeout for the cluster to form, in seconds."""
-    node_names: Mapping[int, str] = field(default_factory=dict)
+    node_names: Mapping[int, str] = frozendict()
     """Node names by node ID."""
-    removed_ids: Mapping[str, int] = field(default_factory=dict)
+    removed_ids: Mapping[str, int] = frozendict()
     """The node IDs of the removed nodes, by name. Pacemaker may know a node by another name."""
     summary: tuple[str, ...] = ()
     """One sentence per planned action, in order."""
@@ -211,7 +209,7 @@ class Plan:
     request: Request = field(default_factory=ConfRequest)
     """The request that the plan was made for. The request and `options` are enough to make the plan again."""
     options: PlanOptions = DEFAULT_OPTIONS
-    directory_files: Mapping[str, str] = field(default_factory=dict)
+    directory_files: Mapping[str, str] = frozendict()
     """The sha256 of cluster.toml and corosync.conf in the cluster directory when the plan was made, by file name."""
 
     @property

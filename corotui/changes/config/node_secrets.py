@@ -3,8 +3,6 @@
 `member add` looks for these files on the members, and copies them or lists a manual step. `member remove` deletes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from typing import Final

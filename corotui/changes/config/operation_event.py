@@ -1,7 +1,5 @@
 """Describes a change in the journal as an event of the history, with its result and its restarts. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

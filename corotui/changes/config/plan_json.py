@@ -4,11 +4,9 @@ A new plan field needs a default, because older journals lack it. It also needs 
 represents its value directly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import fields
-from typing import Any, TypeVar
+from typing import Any
 
 from corotui.changes.config.link_detour import LinkDetour
 from corotui.changes.config.members import MemberChanges, changes_from_json
@@ -22,8 +20,6 @@ from corotui.engine.predict.expectation import Expectation
 from corotui.engine.requests import StartOrder
 from corotui.errors import RefusedError
 from corotui.setup.source.upgrade import PackageSwap
-
-K = TypeVar("K", Plan, NodePlan)
 
 _KEYS = {
     "conf_action": "conf",
@@ -88,7 +84,7 @@ def _encode(value: Any) -> Any:  # Any: JSON
     return value
 
 
-def _decode(kind: type[K], saved: Mapping[str, Any], **values: Any) -> K:  # Any: JSON
+def _decode[K: (Plan, NodePlan)](kind: type[K], saved: Mapping[str, Any], **values: Any) -> K:  # Any: JSON
     for name in (field.name for field in fields(kind) if field.name not in _NOT_STORED):
         if (key := _KEYS.get(name, name)) in saved:
             values[name] = _PARSERS[name](saved[key]) if name in _PARSERS else saved[key]

@@ -1,7 +1,5 @@
 """Compares a node after a rollback with its state before the change. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

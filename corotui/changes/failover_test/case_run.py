@@ -1,7 +1,5 @@
 """Runs one case: causes its fault, observes the cluster, brings all nodes back, and decides the verdict."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Coroutine
 from contextlib import suppress
@@ -142,7 +140,7 @@ class CaseRun:
                 test.update(is_open=False)
                 late += await self._verify(watch, restoration)
             is_complete = self._is_observed
-        except (HaltedError, LocalWriteError):
+        except HaltedError, LocalWriteError:
             raise
         except CorotuiError as error:
             late.append(CaseProblem(CaseProblemKind.NO_RETURN, f"{error.what.rstrip('.')}.", error.node or ""))
@@ -219,7 +217,7 @@ class CaseRun:
                     raise WorkError(self._surprise.what, changed="")
                 step.detail = describe_outcome(self._case, watch.moves)
                 step.is_skipped = not self._is_observed
-        except (HaltedError, LocalWriteError):
+        except HaltedError, LocalWriteError:
             raise
         except WorkError as error:
             self._surprise = self._surprise or CaseProblem(CaseProblemKind.NOT_RECOVERED, f"{error.what}.")
@@ -271,7 +269,7 @@ class CaseRun:
                 await run.until("the probe to succeed", CLIENT_LIMIT, partial(self._find_client_obstacle, time.time()))
                 await restoration.wait_for_clients()
                 step.detail = "the cluster is healthy"
-        except (HaltedError, LocalWriteError):
+        except HaltedError, LocalWriteError:
             raise
         except WorkError as error:
             reasons = dict.fromkeys((*errors, *watch.exit_reasons))

@@ -1,7 +1,5 @@
 """Chooses the cases of a failover test, and predicts each one from the review. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import ceil

@@ -1,7 +1,5 @@
 """Finds the last failover test of each row of the review. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

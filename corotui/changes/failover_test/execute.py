@@ -1,7 +1,5 @@
 """Runs an approved failover test, one case at a time, or ends an interrupted one."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack

@@ -5,8 +5,6 @@ also ends the fault. No interface is taken down, because corosync treats that di
 (corosync/corosync#348).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import PurePosixPath
 

@@ -1,9 +1,6 @@
 """Collects what the plan of a failover test is derived from. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.model import Node
@@ -34,16 +31,16 @@ class FailoverInputs:
 
     evidence: ReviewEvidence
     expected: ExpectedRing
-    outcomes: Mapping[FailureKey, FailureOutcome] = field(default_factory=dict)
-    simulations: Mapping[FailureKey, Simulation | None] = field(default_factory=dict)
+    outcomes: Mapping[FailureKey, FailureOutcome] = frozendict()
+    simulations: Mapping[FailureKey, Simulation | None] = frozendict()
     sample: Sample | None = None
     """Pacemaker's state, or None if it is not running or did not report it."""
-    ports: Mapping[int, int] = field(default_factory=dict)
+    ports: Mapping[int, int] = frozendict()
     """corosync's port on each link."""
     device_port: int = QNETD_PORT
-    paths: Mapping[str, AccessPath] = field(default_factory=dict)
+    paths: Mapping[str, AccessPath] = frozendict()
     without_nft: tuple[str, ...] = ()
-    ready_commands: Mapping[str, str] = field(default_factory=dict)
+    ready_commands: Mapping[str, str] = frozendict()
 
     @property
     def pacemaker_nodes(self) -> list[str]:

@@ -1,7 +1,5 @@
 """Reads what the nodes' logs show about a case, with the analysis of `corotui why`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The request, the plan and the results of a failover test. The values of all enumerations appear in JSON output."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import StrEnum
 

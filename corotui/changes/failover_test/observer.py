@@ -3,8 +3,6 @@
 Each kind of query has its own task, because a query hangs if its node loses power.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Coroutine

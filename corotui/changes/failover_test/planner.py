@@ -1,7 +1,5 @@
 """Plans a failover test for the present state of a cluster. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial

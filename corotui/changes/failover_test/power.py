@@ -1,7 +1,5 @@
 """Asks the fence devices for power states, before a fencing and while a fenced node does not return."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,9 +1,6 @@
 """What the journal stores about a failover test: its results, and what `recover` needs to end it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from dataclasses import field
 from typing import Any
 
 from corotui.changes.failover_test.model import CasePlan, CaseResult, FailoverCase, SkippedCase
@@ -36,7 +33,7 @@ class FailoverRecord:
     boot_timeout: float = 1200.0
     check_timeout: float = 600.0
     report_path: str = ""
-    versions: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    versions: Mapping[str, Mapping[str, str]] = frozendict()
     """The kernel and the packages of the stack, by node."""
     results: tuple[CaseResult, ...] = ()
     stop: str = ""
@@ -93,7 +90,7 @@ def read_failover(saved: Mapping[str, Any]) -> FailoverRecord | None:  # Any: JS
     """Return the failover test of a run, or None if the run is not a failover test that this release can read."""
     try:
         return decode(FailoverRecord, saved[_KEY])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
 

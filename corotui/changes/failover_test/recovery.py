@@ -1,7 +1,5 @@
 """Ends a failover test that was interrupted: removes its fault, and brings the nodes back. It runs no further case."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The reasons not to run a failover test, and the warnings of its plan. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.failover_test.cases import failure_key, race_loser, stays_active_alone

@@ -1,7 +1,5 @@
 """The contents of a failover test's report, independent of the file format. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.failover_test.model import (

@@ -1,7 +1,5 @@
 """Removes the fault of a case, and brings every node back. Each step checks the node first, so it can be repeated."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Describes how a failover test has ended. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.changes.failover_test.model import CaseProblemKind, CaseResult, CaseVerdict, FailoverCase

@@ -1,7 +1,5 @@
 """A failover test in progress: its record, which each step updates."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

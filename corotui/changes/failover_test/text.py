@@ -1,7 +1,5 @@
 """The sentences of a failover test's plan and results. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.failover_test.model import (

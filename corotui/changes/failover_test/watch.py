@@ -3,8 +3,6 @@
 All times are those of this machine's clock, so they need no synchronization with the nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plans `corotui fencing add`: derives the devices, queries and simulates them. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

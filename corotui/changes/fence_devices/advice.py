@@ -1,7 +1,5 @@
 """Warns of weak fencing, proposes agents, and gives the commands for what corotui leaves to pcs and crmsh. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds a fence agent on the nodes, and plans its installation. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """What the nodes' cloud contributes to a fence device. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.changes.fence_devices.form import PLUG, FenceForm

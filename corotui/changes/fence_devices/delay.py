@@ -1,7 +1,5 @@
 """Gives a two-node cluster the delay that decides which node survives a network split. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.changes.fence_devices.layout import with_parameters

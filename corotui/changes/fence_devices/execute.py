@@ -1,7 +1,5 @@
 """Runs an approved change to fencing, or its recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from corotui.changes.fence_devices.model import INSTALL, FencingPlan

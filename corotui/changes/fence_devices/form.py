@@ -3,11 +3,8 @@
 The fields come from the agent's metadata and from the parameter names that all agents share (FenceAgentAPI.md).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import field
 from difflib import get_close_matches
 from enum import StrEnum
 from functools import cached_property
@@ -125,10 +122,10 @@ class FenceForm:
     metadata: AgentMetadata
     nodes: tuple[str, ...]
     """The nodes that can be fenced: those of cluster.toml, then the remote nodes."""
-    current: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    current: Mapping[str, Mapping[str, str]] = frozendict()
     """The parameters of the existing devices, by the node that they fence. They hold scripts in place of secrets."""
     remote_nodes: tuple[str, ...] = ()
-    known: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    known: Mapping[str, Mapping[str, str]] = frozendict()
     """The parameters that each node's cloud has reported, such as its instance ID as the plug."""
 
     @property

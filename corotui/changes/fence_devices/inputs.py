@@ -1,7 +1,5 @@
 """Reads the state that a change to fencing is planned for, and simulates the change's steps. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Turns a request into fence devices and password scripts: one device for each node, or one for all. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -47,7 +45,7 @@ class DeviceFamily:
     nodes: Mapping[str, str]
     """Pacemaker's name for each node in cluster.toml, and for each remote node."""
     cib: CibCopy
-    known: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    known: Mapping[str, Mapping[str, str]] = frozendict()
     """See `FenceForm.known`."""
 
     @classmethod

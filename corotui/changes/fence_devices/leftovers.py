@@ -1,7 +1,5 @@
 """Compares an interrupted change to fencing with the cluster. Changes nothing."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from corotui.changes.fence_devices.record import FencingRecord

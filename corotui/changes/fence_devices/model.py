@@ -1,7 +1,5 @@
 """The plan of a change to fencing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 
@@ -83,14 +81,14 @@ class FencingPlan:
     """One sentence per planned change."""
     result: str = ""
     """A sentence that reports the completed change or, if there is nothing to do, the present state."""
-    installations: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    installations: Mapping[str, tuple[str, ...]] = frozendict()
     """The commands that install the agent, by node."""
     scripts: tuple[ScriptFile, ...] = ()
     steps: tuple[FencingStep, ...] = ()
     inverse: FenceEdit | None = None
     """The edit that restores the previous configuration, or None if there is no rollback."""
     unused_scripts: tuple[str, ...] = ()
-    nodes: Mapping[str, str] = field(default_factory=dict)
+    nodes: Mapping[str, str] = frozendict()
     """Pacemaker's name for each node in cluster.toml."""
     matrix: PowerMatrix | None = field(default=None, compare=False)
     """What the nodes read from the planned devices, or None if the plan has none."""

@@ -1,7 +1,5 @@
 """What the journal stores about a change to fencing. It holds no secret. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -46,5 +44,5 @@ def read_fencing_record(saved: Mapping[str, Any]) -> FencingRecord | None:  # An
     """Return the record of a run, or None if the run is not a change to fencing that this release can read."""
     try:
         return decode(FencingRecord, saved[_KEY])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None

@@ -1,7 +1,5 @@
 """Finishes or rolls back an interrupted change to fencing. The live CIB shows how far the change has come."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.changes.fence_devices.addition import describe_unstandby, describe_unused

@@ -1,7 +1,5 @@
 """Plans `corotui fencing remove`. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

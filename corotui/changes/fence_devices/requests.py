@@ -1,17 +1,13 @@
 """What an operator requests: to install a fence agent, to add or change its devices, or to remove devices."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import field, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.errors import UsageError
 from corotui.ssh.prompts import Secret
-
-_Value = TypeVar("_Value")
 
 
 def full_agent_name(text: str) -> str:
@@ -50,9 +46,9 @@ class AddDevicesRequest:
     """A request to fence all nodes with an agent. Existing devices keep the parameters that the request omits."""
 
     agent: str
-    values: Mapping[FieldKey, str] = field(default_factory=dict, repr=False)
+    values: Mapping[FieldKey, str] = field(default=frozendict(), repr=False)
     """The parameters that are not secret. A node's value overrides the one for all nodes, and "" removes a value."""
-    secrets: Mapping[FieldKey, Secret] = field(default_factory=dict, repr=False)
+    secrets: Mapping[FieldKey, Secret] = field(default=frozendict(), repr=False)
     name: str = ""
     """The name of a shared device, or the prefix of one device for each node. "" derives it from the agent."""
     survivor: str = ""
@@ -73,8 +69,8 @@ class AddDevicesRequest:
         )
 
 
-def _by_full_name(values: Mapping[FieldKey, _Value], name_of: Callable[[str], str]) -> dict[FieldKey, _Value]:
-    renamed: dict[FieldKey, _Value] = {}
+def _by_full_name[Value](values: Mapping[FieldKey, Value], name_of: Callable[[str], str]) -> dict[FieldKey, Value]:
+    renamed: dict[FieldKey, Value] = {}
     for key, value in values.items():
         full = key.with_full_name(name_of)
         if full in renamed:

@@ -1,13 +1,10 @@
 """Runs the steps of a change to fencing under supervision, and rolls the change back if a device does not work."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from corotui.changes.fence_devices.addition import power_refusals, query_devices
 from corotui.changes.fence_devices.model import CLEAN_UP, POWER, SECRETS, FencingPlan, FencingStep, fencing_basis
@@ -44,8 +41,6 @@ from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import simulate
 from corotui.stack.power.devices import draft_device
-
-T = TypeVar("T")
 
 _PAUSE = 1.0
 _TRIES = 3
@@ -116,7 +111,7 @@ class FencingRun:
             raise WorkError("No node with Pacemaker is reachable.")
         return self._supervisor.shells.shell(self._nodes[0])
 
-    async def _wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
+    async def _wait[T](self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         return await self._supervisor.waits.wait(what, limit, work)
 
     async def _run_steps(self) -> Outcome:
@@ -146,7 +141,7 @@ class FencingRun:
         next_step = "Run `corotui doctor` to check the resources. The change itself is in effect."
         return Outcome(RolloutStatus.FAILED, what, next_step=next_step, differences=differences, ran_all_steps=True)
 
-    async def _report(self, step: str, work: Coroutine[object, object, T]) -> T:
+    async def _report[T](self, step: str, work: Coroutine[object, object, T]) -> T:
         self._steps.report_step(step, ProgressState.RUNNING)
         try:
             result = await work

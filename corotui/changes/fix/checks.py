@@ -1,7 +1,5 @@
 """Checks the fixes that depend on a node being off, or on the state of its data."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 Remedies that start a daemon are planned as a rollout instead; see `fix_plan.service_request`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Protects /etc/pve against a fix that lets separated nodes of Proxmox VE meet, such as one of a firewall."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

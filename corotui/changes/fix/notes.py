@@ -1,7 +1,5 @@
 """Notes the cause of a fixed problem in the nodes' journals, where a colleague's `corotui why` finds it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ Backups come first. Safe remedies then run on all nodes in parallel. Remedies th
 one node at a time, and only as long as nothing has failed anywhere: any earlier step may be what makes them safe.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Decides whether a fix has worked, by comparing the doctor's findings before and after it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.finding import PACKET_LOSS, TRANSIENT_CODES, Finding, PacemakerChange, Severity

@@ -1,7 +1,5 @@
 """Runs the steps that add or remove a quorum device, except the corosync.conf rollout, and verifies the vote."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial

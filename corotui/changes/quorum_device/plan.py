@@ -1,7 +1,5 @@
 """Plans adding or removing a quorum device: configuration changes, vote counts and steps. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace

@@ -1,7 +1,5 @@
 """The request to add or remove the quorum device."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

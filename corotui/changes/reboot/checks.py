@@ -1,7 +1,5 @@
 """The checks before a reboot takes a node down: the operator's own, and that of quorum."""
 
-from __future__ import annotations
-
 from corotui.changes.reboot.plan_text import quoted_command
 from corotui.changes.reboot.run import RebootRun
 from corotui.cluster.phrasing import FEW_NAMES, format_list

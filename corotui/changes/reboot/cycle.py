@@ -1,7 +1,5 @@
 """Takes one node through its reboot. Each step checks the record and the node first, so a cycle can be repeated."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

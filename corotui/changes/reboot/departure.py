@@ -1,7 +1,5 @@
 """Takes an emptied node out of the cluster before its command and its reboot, and makes it a member again."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from corotui.changes.config.proxmox.faults import describe_fault

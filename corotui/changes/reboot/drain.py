@@ -4,8 +4,6 @@ Standby is used instead of Pacemaker's shutdown. It also moves services under sh
 service does not move, and it keeps services off the node until corotui has checked the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from functools import partial

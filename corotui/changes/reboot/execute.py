@@ -1,7 +1,5 @@
 """Runs an approved reboot or its recovery, one node at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -5,8 +5,6 @@ Unlike a service, a scope is not restarted by needrestart. Its wrapper holds a l
 writes the exit code to a second file, so that `recover` can find out how the command ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from corotui.classes import dataclass

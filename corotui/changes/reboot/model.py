@@ -1,7 +1,5 @@
 """The request and the plan of a rolling reboot."""
 
-from __future__ import annotations
-
 from dataclasses import field, replace
 from enum import StrEnum
 

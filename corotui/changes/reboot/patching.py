@@ -1,7 +1,5 @@
 """The step that runs the operator's command on a node."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -149,7 +147,7 @@ class Patching:
     async def _poll(self, reporter: CommandReporter) -> str:
         try:
             self._state = await job.poll_job(self._shell, self._job, self._state.size, _PATIENCE)
-        except (NodeUnreachableError, CommandTimeoutError):  # the command may restart sshd or the network
+        except NodeUnreachableError, CommandTimeoutError:  # the command may restart sshd or the network
             return "the node does not respond"
         lines = _clean_lines(self._state)
         for line in lines:

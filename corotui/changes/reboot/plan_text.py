@@ -1,7 +1,5 @@
 """The sentences of a reboot plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.reboot.model import RebootRequest

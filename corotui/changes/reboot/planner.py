@@ -1,7 +1,5 @@
 """Plans a rolling reboot: checks the cluster, orders the nodes and simulates each one. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ HA shows a node in maintenance mode before its guests have left. It repeats a fa
 nothing for a guest that no other node may run (pve-ha-manager 5.2, Manager.pm). The waits here detect both cases.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Sequence
 

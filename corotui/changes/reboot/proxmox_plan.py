@@ -1,7 +1,5 @@
 """Plans the reboot of Proxmox VE nodes: which guests move, the order of the nodes, and the reasons to refuse."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reads what a reboot needs to know about a Proxmox VE node: the state of HA, and the guests that run there."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 

@@ -3,8 +3,6 @@
 The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field, replace
 from typing import Any
@@ -74,9 +72,9 @@ class NodeProgress:
     is_finished: bool = False
     is_settling: bool = False
     """True while the node is back, and the wait for a healthy cluster has neither succeeded nor been given up."""
-    files: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str] = frozendict()
     """The sha256 of corosync.conf and the authkey before the command, by path."""
-    packages: Mapping[str, str] = field(default_factory=dict)
+    packages: Mapping[str, str] = frozendict()
     """The packages before the command. Once the node is finished, only those of the stack are kept."""
     changes: tuple[PackageChange, ...] | None = None
     """None until the packages have been compared, or if they could not be read."""
@@ -193,5 +191,5 @@ def read_reboot(saved: Mapping[str, Any]) -> RebootRecord | None:  # Any: JSON
     """Return the reboot of a run, or None if the run is not a reboot that this release can read."""
     try:
         return decode(RebootRecord, saved[_KEY])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None

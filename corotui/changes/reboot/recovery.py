@@ -4,8 +4,6 @@ If a node is out of service or has only just returned, the approved plan continu
 how that node's resources will come back. Otherwise the remaining nodes are planned again from the present state.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator

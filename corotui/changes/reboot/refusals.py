@@ -1,7 +1,5 @@
 """The reasons not to reboot a cluster, and the warnings of a plan. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.changes.reboot.model import RebootRequest

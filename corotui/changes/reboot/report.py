@@ -1,7 +1,5 @@
 """The contents of a reboot's report, independent of the file format. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Describes how a reboot has ended, and in which state it leaves the cluster. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A reboot in progress: its record, which each step updates."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Checks, before a node is drained, that dnf could run the update that `reboot --run` was given."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,10 +1,8 @@
 """Reads the versions of Pacemaker and corosync that a node runs, has installed, and could install."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.gaps import Topic
@@ -92,7 +90,7 @@ class StackVersions:
     """The feature set of the installed Pacemaker."""
     running_features: Numbers = ()
     running_corosync: Version | None = None
-    offers: Mapping[str, str] | None = field(default_factory=dict)
+    offers: Mapping[str, str] | None = frozendict()
     """The upstream release that an update would install, by package. None if the package lists could not be read."""
 
 

@@ -14,8 +14,6 @@ corosync 3 cannot join corosync 2, and a default build of 3.2 supports only knet
 `corotui.monitor.ready` and `corotui.conf.version` have these rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum

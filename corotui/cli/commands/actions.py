@@ -1,7 +1,5 @@
 """`corotui standby`, `unstandby`, `maintenance`, `move` and `cleanup`: the everyday actions on Pacemaker."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`corotui build`: build packages from release archives and, with --install, install them on every node."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace

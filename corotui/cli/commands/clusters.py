@@ -1,7 +1,5 @@
 """`corotui new` and `corotui adopt`: create cluster directories."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from functools import partial

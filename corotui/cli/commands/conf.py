@@ -1,7 +1,5 @@
 """`corotui conf`: commands that work on a corosync.conf without contacting any node."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import json

@@ -1,7 +1,5 @@
 """`corotui conf set` and `conf unset`: change an option in a file or in a cluster directory."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`corotui doctor`: diagnose a cluster."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from contextlib import AsyncExitStack
@@ -13,6 +11,9 @@ from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
 from corotui.cluster.phrasing import format_datetime
 from corotui.stack.logs.past_times import parse_past
+lazy from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
+lazy from corotui.cli.doctor_fix import run_fixes
+lazy from corotui.workflow.head_start import head_start
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:
@@ -26,8 +27,6 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         await workflow.connect_while_importing("head_start" if diagnoses_first else "doctor")
         began = time.monotonic()
         if diagnoses_first:
-            from corotui.workflow.head_start import head_start  # the logins must not wait for it
-
             await stack.enter_async_context(head_start(workflow))
         if args.node is not None:
             args.node = workflow.state.cluster.name_of(args.node)
@@ -41,8 +40,6 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
             await stack.enter_async_context(workflow.logs.reading_ahead(workflow.doctor.examiner))
         await workflow.doctor.diagnose(at)
         if args.fix is not None:
-            from corotui.cli.doctor_fix import run_fixes  # a diagnosis loads no code that changes the cluster
-
             failed, interrupted, began = await run_fixes(workflow, args, out)
         findings = workflow.state.doctor or ()
         new_lines = None
@@ -56,8 +53,6 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         if not findings:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
-    from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis  # the logins must not wait for the checks
-
     seconds = time.monotonic() - began
     health = workflow.doctor.health
     print_diagnosis(findings, seconds, out, health=health, guidance=workflow.doctor.guidance, new_lines=new_lines)

@@ -1,7 +1,5 @@
 """`corotui doctor --from`: diagnose a cluster from files."""
 
-from __future__ import annotations
-
 import argparse
 import time
 

@@ -1,7 +1,5 @@
 """`corotui explain LINE|CODE|WORD|FILE|-`: explain log messages, codes, options and terms."""
 
-from __future__ import annotations
-
 import argparse
 import os.path
 import re
@@ -31,6 +29,7 @@ from corotui.stack.logs.sequence import as_outage
 from corotui.stack.logs.summary import LoggedMessage, explain_log_line
 from corotui.stack.messages import ExplainedMessage
 from corotui.stack.messages.glossary import find_other_code, find_word, load_finding_codes
+lazy from corotui.diagnosis.doctor.saved.text_parts import check_parts
 
 _FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|json)")
 _INCIDENT_HINT = "These messages can be part of an incident. Run `corotui why --from FILE...` on all nodes' logs."
@@ -117,8 +116,6 @@ def _explain_material(material: Material, everything: bool, out: Output) -> int:
     summary = material.summarize()
     parts = PartResults()
     if material.parts:
-        from corotui.diagnosis.doctor.saved.text_parts import check_parts  # slow to import
-
         parts = check_parts(material.parts)
     logged = summary.messages if everything else summary.problems
     has_incident = any(message.explanation.message.is_incident for message in logged)

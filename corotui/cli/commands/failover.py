@@ -1,7 +1,5 @@
 """`corotui failover-test`: causes failures, and compares each outcome with its prediction."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`corotui fencing add` and `corotui fencing remove`."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 

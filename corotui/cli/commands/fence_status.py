@@ -1,7 +1,5 @@
 """`corotui fencing status`: show the power state that each node reads from each fence device."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli import exit_codes

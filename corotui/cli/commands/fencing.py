@@ -1,7 +1,5 @@
 """`corotui fencing`: selects the subcommand."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.commands.fence_devices import add_devices, remove_devices

@@ -1,7 +1,5 @@
 """`corotui man TOPIC`: show a page of the manual, or search the manual."""
 
-from __future__ import annotations
-
 import argparse
 import pydoc
 import shutil

@@ -1,7 +1,5 @@
 """`corotui set-login`: change the SSH settings of all nodes, or the hosts of some."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from pathlib import Path

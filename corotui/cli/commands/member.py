@@ -1,7 +1,5 @@
 """`corotui member` and `corotui link`: commands that change the nodes and links of a cluster."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`corotui serve-metrics`: exports the cluster state as Prometheus metrics."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import time

@@ -1,7 +1,5 @@
 """The `corotui facts`, `corotui check` and `corotui network` commands."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace

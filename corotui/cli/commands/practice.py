@@ -1,7 +1,5 @@
 """`corotui practice`: manage practice clusters and run drills on them."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import signal

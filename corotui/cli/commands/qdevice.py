@@ -1,7 +1,5 @@
 """`corotui qdevice`: adds, removes or shows the quorum device."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """`corotui ready`: checks whether clusters are compatible with corosync 3.2, and prepares them for it."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`corotui reboot`: patches and reboots the nodes, one at a time."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 from pathlib import Path

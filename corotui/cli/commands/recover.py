@@ -1,7 +1,5 @@
 """`corotui recover`: finishes, rolls back or closes an interrupted change."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 

@@ -1,7 +1,5 @@
 """`corotui man` and `completion`: commands that document corotui itself."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

@@ -1,7 +1,5 @@
 """`corotui report`: write the diagnosis with all its evidence to a file."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from dataclasses import replace

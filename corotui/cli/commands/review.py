@@ -1,7 +1,5 @@
 """`corotui review`: show what happens if one node, one link or the quorum device fails."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.host import open_cluster

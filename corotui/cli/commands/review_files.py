@@ -1,7 +1,5 @@
 """`corotui review --from`: review a saved CIB."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from contextlib import ExitStack

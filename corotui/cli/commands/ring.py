@@ -1,7 +1,5 @@
 """`corotui watch` and `history`: show the live events and the history of a cluster."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import csv
@@ -130,7 +128,7 @@ def _significant_fields(ring: Ring) -> object:
 
 async def watched_ring(
     workflow: Workflow, args: argparse.Namespace, out: Output, *, diagnoses: bool = True
-) -> AsyncGenerator[Ring | RingEvent, None]:
+) -> AsyncGenerator[Ring | RingEvent]:
     """Yield cluster states and events until closed. `args` provides --interval, --record, --hooks and --no-doctor.
 
     If recording or a hook fails, the failure is reported and monitoring continues.

@@ -1,7 +1,5 @@
 """`corotui plan`, `apply`, `pull` and `restore`: the commands that compare and roll out corosync.conf."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import re

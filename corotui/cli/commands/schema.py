@@ -1,7 +1,5 @@
 """`corotui schema`: print the JSON Schema of a command."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """`corotui restart`, `stop`, `start`, `upgrade` and `key`: changes that do not need a new corosync.conf."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """`corotui status`: the current state of a cluster, also as a monitoring plugin."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Sequence
@@ -19,6 +17,7 @@ from corotui.monitor.overview.text import voting_view
 from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import RECENT
 from corotui.workflow.workflow import Workflow
+lazy from corotui.cli.command_approval import approve_commands
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:
@@ -44,8 +43,6 @@ async def status(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _approve_commands(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
-    from corotui.cli.command_approval import approve_commands  # the logins of a plain `status` must not wait for it
-
     pending = [*workflow.approvals.pending(), *workflow.reboots.unapproved_commands()]
     if not pending:
         out.info("No command needs approval.")

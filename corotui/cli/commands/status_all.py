@@ -1,7 +1,5 @@
 """`corotui status --all`: one line for each known cluster."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from operator import attrgetter

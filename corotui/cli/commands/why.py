@@ -1,7 +1,5 @@
 """`corotui why`: list past incidents and explain one of them, from the nodes' logs."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`corotui why --from`: find and explain incidents in log files and archives."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from contextlib import suppress
@@ -26,6 +24,8 @@ from corotui.stack.logs.files import read_logs
 from corotui.stack.logs.model import LogSet
 from corotui.stack.logs.past_times import PastPeriod, parse_period
 from corotui.stack.logs.timestamps import parse_zone
+lazy from corotui.diagnosis.incidents.verification import verify_in_files
+lazy from corotui.diagnosis.log_context.saved import new_lines_in_files
 
 _MAX_ERRORS = 3
 
@@ -50,16 +50,12 @@ def why(args: argparse.Namespace, out: Output) -> int:
     examined = examined_incidents(report, None, question=question, out=out)
     incidents = with_errors_in_files(errors, index, examined, report.changes)
     if any(decision.input for incident in incidents for decision in incident.decisions):
-        from corotui.diagnosis.incidents.verification import verify_in_files  # slow to import
-
         incidents = verify_in_files(paths, index, incidents)
     if not report.incidents and question.since is None and not out.json:
         _print_errors(errors, out)
     selection = select(report.updated(incidents), question)
     new_lines = None
     if selection.explained is not None and not errors.is_excerpt:
-        from corotui.diagnosis.log_context.saved import new_lines_in_files  # an excerpt has no earlier lines
-
         new_lines = new_lines_in_files(paths, selection.explained, report.incidents)
     return print_incidents(selection, args, out, new_lines)
 

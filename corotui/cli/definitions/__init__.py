@@ -3,8 +3,6 @@
 Each module defines one group of commands. The commands are implemented in `corotui/cli/commands/`.
 """
 
-from __future__ import annotations
-
 from corotui import __version__
 from corotui.cli.definitions.arguments import add_flag, add_host_key_option, add_login_options, add_no_doctor
 from corotui.cli.definitions.command import EXIT_CODES, Command, Group

@@ -1,7 +1,5 @@
 """Commands for the everyday actions on Pacemaker's nodes and services."""
 
-from __future__ import annotations
-
 from corotui.cli.definitions.arguments import (
     add_confirmation_options,
     add_connection_options,

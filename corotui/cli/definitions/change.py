@@ -1,7 +1,5 @@
 """Commands that change a cluster's configuration, members, services, packages or authkey."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.definitions.arguments import (

@@ -1,7 +1,5 @@
 """The types that describe a command and a group of commands."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Mapping
 from dataclasses import field
@@ -9,12 +7,14 @@ from importlib import import_module
 from inspect import iscoroutinefunction
 from types import ModuleType
 from typing import Any
+lazy import asyncio
 
 from corotui.classes import dataclass
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.parser import Help, Parser
 from corotui.cluster.gap_log import noting_gaps
+lazy from corotui.ssh.preload import preload_asyncssh
 
 AddArguments = Callable[[Parser], None]
 Condition = Callable[[argparse.Namespace], bool]
@@ -57,14 +57,10 @@ class Command:
     def run(self, args: argparse.Namespace, out: Output) -> int:
         """Run the command and return its exit code. Only a coroutine gets an event loop."""
         if "accept_new_host_keys" in args and self._module_for(args) == self.module:  # the command logs in to nodes
-            from corotui.ssh.preload import preload_asyncssh
-
             preload_asyncssh()
         implementation = self.implementation(args)
         if not iscoroutinefunction(implementation):
             return int(implementation(args, out))
-        import asyncio
-
         with noting_gaps(out.gap_log):
             code = int(asyncio.run(implementation(args, out)))
         if not out.has_named_gaps:

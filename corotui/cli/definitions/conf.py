@@ -1,7 +1,5 @@
 """`corotui conf` and its subcommands, which work on a corosync.conf file without contacting any node."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.definitions.arguments import add_flag

@@ -1,7 +1,5 @@
 """The subcommands `fencing add` and `fencing remove`."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.definitions.arguments import add_flag, add_pacemaker_overrides, add_service_options

@@ -1,7 +1,5 @@
 """The subcommand `fencing status`."""
 
-from __future__ import annotations
-
 from corotui.cli.definitions.arguments import add_cluster_or_host
 from corotui.cli.parser import Parser
 

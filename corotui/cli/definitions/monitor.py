@@ -1,7 +1,5 @@
 """Commands that show the state of a cluster."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`corotui practice` and its subcommands, which manage practice clusters on this machine."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The definition of `corotui reboot`."""
 
-from __future__ import annotations
-
 from corotui.cli.definitions.arguments import (
     add_flag,
     add_move_overrides,

@@ -1,7 +1,5 @@
 """Commands that document corotui itself."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Collection, Iterator
 

@@ -1,7 +1,5 @@
 """Commands that create a cluster directory and prepare the nodes."""
 
-from __future__ import annotations
-
 from corotui.cli.definitions.arguments import (
     NODE_LISTS,
     add_cluster_arguments,

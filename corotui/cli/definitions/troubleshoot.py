@@ -1,7 +1,5 @@
 """Commands that diagnose problems."""
 
-from __future__ import annotations
-
 import argparse
 
 from corotui.cli.definitions.arguments import (

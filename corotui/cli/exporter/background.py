@@ -1,7 +1,5 @@
 """The exporter's expensive queries: the review and the recent logs. They never run because of a scrape."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import replace

@@ -1,10 +1,7 @@
 """Turns the state of a cluster into Prometheus metrics. Pure. An unknown value has no series."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import field
 from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -105,7 +102,7 @@ Sample = tuple[str, float | None, tuple[object, ...]]
 class BackgroundResults:
     """What the exporter knows besides the current state of the cluster."""
 
-    event_times: Mapping[tuple[EventKind, str], float] = field(default_factory=dict)
+    event_times: Mapping[tuple[EventKind, str], float] = frozendict()
     """The time of the last event that the logs show, by kind and node."""
     can_read_logs: bool | None = None
     """None until the logs have been queried."""

@@ -1,7 +1,5 @@
 """Checks for node, link, timer and encryption settings that corosync accepts but that break or weaken the cluster."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from itertools import combinations, groupby

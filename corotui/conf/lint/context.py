@@ -1,9 +1,6 @@
 """The input that all lint checks of corosync.conf share."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field
 from typing import NamedTuple
 
 from corotui.classes import dataclass
@@ -28,9 +25,9 @@ class Environment:
     """
     latency_ms: float | None = None
     """The longest round-trip time between two nodes in ms, or None if unknown."""
-    resolved_names: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
+    resolved_names: Mapping[str, Mapping[str, tuple[str, ...]]] = frozendict()
     """The addresses that each name resolves to, by node and name."""
-    addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    addresses: Mapping[str, tuple[str, ...]] = frozendict()
     """The interface addresses of each node."""
     host: Host | None = None
     """The host for which the daemon's behavior is predicted."""

@@ -1,7 +1,5 @@
 """Checks of the logging section of corosync.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.conf.diagnostic import Diagnostic, write_key

@@ -1,7 +1,5 @@
 """Checks for unknown names, repeated options and values that corosync accepts but ignores."""
 
-from __future__ import annotations
-
 import difflib
 from collections import Counter
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Checks for a corosync.conf of Proxmox VE: its parser, the HA watchdog, two nodes and latency."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 corosync starts with invalid device settings, but corosync-qdevice does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.conf import options

@@ -1,7 +1,5 @@
 """Checks for sections and options that corosync stores in an unexpected place, or ignores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.conf import options

@@ -4,8 +4,6 @@ Each table is named after the option's path, and its keys are the fields of `Opt
 required. `also` lists other sections that have the same option.
 """
 
-from __future__ import annotations
-
 import difflib
 import tomllib
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """The menu of the actions for the selected item, the cluster and the screen."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from textual import events

@@ -1,7 +1,5 @@
 """The dialog that shows the commands of cluster.toml that a plan needs, and prompts for their approval."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.operator_commands import OperatorCommand

@@ -1,10 +1,8 @@
 """The frame and key handling that all dialogs share, and `Sheet`, a dialog of rows and buttons."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from textual import events
 from textual.app import ComposeResult
@@ -22,15 +20,13 @@ from corotui.console.render.layout import (
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import ButtonRow, Buttons, RowList, StatusLine
 
-T = TypeVar("T")
-
 PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts input
 LINE_PAUSE = 3.0  # the pause after an unfinished line, so that the rest of a password is not sent on its own
 _INPUT_IGNORED = "Your input was ignored because this prompt had just opened."
 _FRAME_HEIGHT = 5  # lines reserved for the heading, gaps, buttons and part of the screen behind
 
 
-class Dialog(ConsolePart, ModalScreen[T]):
+class Dialog[T](ConsolePart, ModalScreen[T]):
     """A dialog with a body, fields and buttons. Subclasses define them and turn the chosen button into a result."""
 
     DEFAULT_CSS = """

@@ -1,7 +1,5 @@
 """The dialog that tries a service's check, and then saves and approves it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from textual.widget import Widget

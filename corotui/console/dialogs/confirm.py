@@ -1,7 +1,5 @@
 """Confirmation prompts: before a change, and before quitting while work is running."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The form that starts a failover test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, MutableMapping
 
 from corotui.changes.failover_test.model import FailoverCase, FailoverRequest

@@ -1,7 +1,5 @@
 """The form of a fence agent. Its fields come from the agent's metadata."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field
 from typing import ClassVar

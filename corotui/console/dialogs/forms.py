@@ -1,7 +1,5 @@
 """Dialogs with input fields."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 

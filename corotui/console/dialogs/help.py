@@ -1,7 +1,5 @@
 """The help that `?` opens, and the glossary."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from corotui.console.dialogs.base import Dialog
@@ -18,6 +16,7 @@ from corotui.console.render.layout import (
     sections,
 )
 from corotui.stack.messages.glossary import load_glossary
+lazy from corotui.console.dialogs.manual import ManualSearchDialog
 
 _COLUMN = 7  # width of the label column, in cells
 _GRID_GAP = 2  # cells between two keys of a row
@@ -130,8 +129,6 @@ class HelpDialog(Dialog[None]):
             self.update_content()
             self.rows.show_from(0)
         elif key == "m":
-            from corotui.console.dialogs.manual import ManualSearchDialog  # the Markdown parser is slow to import
-
             self.answer(None)
             self.console_app.open_dialog(ManualSearchDialog())
         else:

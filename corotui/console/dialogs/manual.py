@@ -1,7 +1,5 @@
 """The manual in the console: its search and its pages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

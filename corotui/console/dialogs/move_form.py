@@ -1,7 +1,5 @@
 """The form that starts a move with a probe."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, MutableMapping, Sequence
 
 from corotui.changes.actions.requests import MoveRequest

@@ -1,7 +1,5 @@
 """The form for adding nodes and for editing a node's ssh settings."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The command palette that Ctrl+P opens."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from textual.widget import Widget

@@ -1,12 +1,10 @@
 """Prompts that running work needs: host keys, passwords, passphrases and decisions."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from textual.binding import Binding, BindingType
 from textual.widget import Widget
@@ -24,8 +22,6 @@ from corotui.console.render.layout import (
     sections,
 )
 from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey, key_command
-
-T = TypeVar("T")
 
 _ONLY_KEY = "ctrl+o"  # printable keys go into the field
 
@@ -197,7 +193,7 @@ class ConsolePrompter:
         answer = await self._prompt(SecretDialog, heading, text)
         return answer.password if answer else None
 
-    async def _prompt(self, make_dialog: Callable[..., Dialog[T]], *arguments: object) -> T | None:
+    async def _prompt[T](self, make_dialog: Callable[..., Dialog[T]], *arguments: object) -> T | None:
         """Show a dialog and return its result. Return None if there is no screen or the screen closes."""
         async with self._lock:
             if self._open_dialog is None:

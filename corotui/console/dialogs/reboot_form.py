@@ -1,7 +1,5 @@
 """The form that starts a rolling reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, MutableMapping
 from typing import Final
 

@@ -1,10 +1,7 @@
 """The fields that the forms of a reboot, a move and a failover test share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, MutableMapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from corotui.cluster.commands import operator_command_fault
 from corotui.cluster.model import ClientProbe
@@ -16,8 +13,6 @@ from corotui.monitor.services.client_probe import probe_of
 from corotui.workflow.fencing_stage import monitored_cib
 from corotui.workflow.reboots import chosen_nodes
 from corotui.workflow.state import WorkflowState
-
-T = TypeVar("T")
 
 PROBE_HINTS = {
     "probe": "optional; HOST:PORT of a service, to measure its outage",
@@ -88,7 +83,7 @@ class RunForm(Form):
         except UsageError as error:
             raise self.refuse("probe", str(error)) from None
 
-    def parse_optional(self, field: str, parse: Callable[[str], T]) -> T | None:
+    def parse_optional[T](self, field: str, parse: Callable[[str], T]) -> T | None:
         """Return the value of a field, or None if it is empty. Raises UsageError."""
         text = self.form.values[field]
         try:

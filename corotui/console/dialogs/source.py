@@ -1,7 +1,5 @@
 """The dialogs that choose a release, its location and its checksum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

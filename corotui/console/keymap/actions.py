@@ -1,7 +1,5 @@
 """The actions that keys.toml can bind. For compatibility, never rename an action or change its meaning."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.workflow.state import Step
 

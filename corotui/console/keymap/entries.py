@@ -5,8 +5,6 @@ layout, when the console had eight steps, and the file has no version. The other
 the file was written for. The modification time is not used: copying a file must not change its meaning.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto

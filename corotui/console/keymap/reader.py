@@ -1,7 +1,5 @@
 """Reads keys.toml and assigns the operator's keys on each screen."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The base class of all panes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import replace
 from functools import partial
@@ -22,7 +20,7 @@ from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, 
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
-from corotui.engine.approve.approval import P
+from corotui.engine.approve.approval import ChangePlan
 from corotui.engine.approve.plan_text import PlanText
 from corotui.errors import UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
@@ -275,7 +273,7 @@ class StepPane(ConsolePart, Vertical):
             case _:
                 self.start(run_action, self.workflow, action)
 
-    def confirm_change(self, prepare: Prepare[P]) -> None:
+    def confirm_change[P: ChangePlan](self, prepare: Prepare[P]) -> None:
         """Make a plan in the background, and ask the operator to confirm the plan."""
         self.start(plan_and_confirm, self.console, prepare)
 

@@ -1,7 +1,5 @@
 """The base class of the panes whose keys change a running cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

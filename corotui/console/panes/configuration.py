@@ -1,7 +1,5 @@
 """The Configuration step: the corosync.conf editor with the effective settings and diagnostics."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,11 +1,8 @@
 """The read-only details of the service or node that was selected on the Overview screen."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
@@ -28,9 +25,7 @@ from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.workflow.state import WorkflowState
-
-if TYPE_CHECKING:  # the history would slow down the console's startup
-    from corotui.monitor.history.store import LinkMetrics
+lazy from corotui.monitor.history.store import LinkMetrics
 
 _PAUSE = 2.0  # seconds between two queries, because each one runs Pacemaker's scheduler
 _RETRY_DELAY = 10.0  # seconds after a failed query; the CIB may not change again for hours

@@ -1,7 +1,5 @@
 """The doctor pane: the causes of the current faults, and their fixes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

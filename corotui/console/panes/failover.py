@@ -1,7 +1,5 @@
 """The screen of a running or finished failover test."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

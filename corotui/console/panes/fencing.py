@@ -1,7 +1,5 @@
 """The Fencing step: the fence devices, and what each node reads from them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

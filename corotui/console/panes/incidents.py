@@ -1,7 +1,5 @@
 """The Incidents pane: past fencings, reboots and failures."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

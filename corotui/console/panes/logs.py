@@ -1,7 +1,5 @@
 """The Logs screen: the lines of all nodes about the row that was selected on another screen."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import aclosing

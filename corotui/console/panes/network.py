@@ -1,7 +1,5 @@
 """The Network step, where the operator chooses and tests the cluster's links."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The Nodes step: the machines, their ssh settings and their connection state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -22,6 +20,12 @@ from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from corotui.workflow.step_status import open_step_before, step_status
+lazy from corotui.conf.document import parse
+lazy from corotui.setup.source.installation import baseline_store_of
+lazy from corotui.workflow.draft_conf import is_draft, is_draft_outdated
+lazy from corotui.workflow.draft_update import updated_draft
+lazy from corotui.workflow.members import is_cluster_running, listed_node
+lazy from corotui.workflow.new_nodes import exchanged_hosts, host_names, is_unnamed, suggested_names, with_ssh_changes
 
 _CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
@@ -108,8 +112,6 @@ def _mixed_up_hosts(state: WorkflowState) -> Mapping[Node, Node]:
     misnamed = {finding.node for finding in blockers if finding.code == NAME_OF_OTHER_NODE}
     if not misnamed or state.is_formed:
         return {}
-
-    from corotui.workflow.new_nodes import exchanged_hosts
 
     return exchanged_hosts([node for node in state.cluster.nodes if node.name in misnamed], state.facts)
 
@@ -237,9 +239,6 @@ class NodesPane(StepPane):
 
     def _names_to_confirm(self) -> Mapping[str, str]:
         """Return suggestions for the unnamed nodes, unless all of them get their host names automatically."""
-        from corotui.setup.source.installation import baseline_store_of
-        from corotui.workflow.new_nodes import host_names, is_unnamed, suggested_names
-
         state = self.state
         unnamed = [node for node in state.cluster.nodes if is_unnamed(node) and not _is_listed(state, node)]
         # `build --remove` finds the record of a node's original packages by the node's name.
@@ -255,8 +254,6 @@ class NodesPane(StepPane):
         self.start(partial(self._continue, asks_for_names=False))
 
     def _offer_draft_update(self) -> None:
-        from corotui.workflow.draft_update import updated_draft
-
         edit = self.workflow.edit
         change: Callable[[], None]
         try:
@@ -293,8 +290,6 @@ class NodesPane(StepPane):
         self.console.open_dialog(dialog)
 
     def _save_new(self, listed: NodeList, typed: Mapping[str, str]) -> None:
-        from corotui.workflow.members import is_cluster_running
-
         state = self.state
         if state.is_formed or (is_cluster_running(state.conf, state.facts) and not _is_draft(state)):
             self._typed = typed
@@ -348,8 +343,6 @@ class NodesPane(StepPane):
         self.start(partial(self._continue, reconnects=True))
 
     def _save_changed(self, old: Node, new: Node, is_for_all: bool) -> None:
-        from corotui.workflow.new_nodes import with_ssh_changes
-
         workflow = self.workflow
         if new.name == old.name or not _is_member(self.state, old):
             changes = {old: new}
@@ -398,16 +391,12 @@ def _is_proposed(state: WorkflowState, node: Node) -> bool:
 def _is_draft(state: WorkflowState) -> bool:
     if state.conf is None:
         return False
-    from corotui.workflow.draft_conf import is_draft
-
     return is_draft(state)
 
 
 def _is_draft_outdated(state: WorkflowState) -> bool:
     if state.conf is None:
         return False
-    from corotui.workflow.draft_conf import is_draft_outdated
-
     return is_draft_outdated(state)
 
 
@@ -419,7 +408,4 @@ def _is_member(state: WorkflowState, node: Node) -> bool:
 def _is_listed(state: WorkflowState, node: Node) -> bool:
     if state.conf is None:
         return False
-    from corotui.conf.document import parse  # imported late, because a new cluster has no file to parse
-    from corotui.workflow.members import listed_node
-
     return listed_node(parse(state.conf), node) is not None

@@ -1,11 +1,8 @@
 """The Overview screen: the worst problems, the nodes, the services by node, and the latest events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from textual.app import ComposeResult
 from textual.containers import Horizontal
@@ -50,10 +47,8 @@ from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.console.timeline_view import TimelineView
-    from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.console.timeline_view import TimelineView
+lazy from corotui.diagnosis.log_context.focus import LogFocus
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
 _MIN_EVENTS_HEIGHT = 4  # lines, including the rule
@@ -208,8 +203,6 @@ class OverviewPane(ClusterPane):
         if ring.stability is None or not ring.stability.observed or room < least:
             return []
         if self._timeline is None:
-            from corotui.console.timeline_view import TimelineView  # imported late to speed up the first frame
-
             self._timeline = TimelineView(self.console)
         wanted = room if self._is_tall else min(room, max(_MIN_TIMELINE, room - _MIN_EVENTS_HEIGHT))
         rows = self._timeline.render(ring, context, wanted, limit=room)

@@ -1,7 +1,5 @@
 """The Prerequisites step: what was checked on each node, and the fixes for what has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity, by_severity

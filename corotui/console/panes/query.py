@@ -1,7 +1,5 @@
 """The base class of panes that query the nodes each time they are shown, and whose result can become outdated."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The Review pane: what happens if one component fails."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

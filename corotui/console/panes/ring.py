@@ -1,7 +1,5 @@
 """The Ring screen: the timeline, the membership, node logs, and the keys that change corosync."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,12 +1,9 @@
 """The Rollout step: the plan, its progress and its result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.report import diffs_by_content, replaces_file, shown_conf
@@ -29,9 +26,7 @@ from corotui.engine.record.journal import COMMIT, LEAVE, TEST, UNDO, RunState
 from corotui.workflow.setup_errors import setup_notes
 from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState
 from corotui.workflow.step_status import open_step_before
-
-if TYPE_CHECKING:
-    from corotui.workflow.pull import PullPlan
+lazy from corotui.workflow.pull import UNSAVED_EDIT, DifferentFilesError, PullPlan
 
 _LIVE_LINES = 40  # log lines shown beside the progress
 _OUTPUT_LINES = 5  # lines of a reboot's failed command
@@ -385,8 +380,6 @@ class RolloutPane(StepPane):
         self.console.open_dialog(dialog, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
 
     async def _pull_from(self, source: str) -> None:
-        from corotui.workflow.pull import UNSAVED_EDIT, DifferentFilesError
-
         try:
             pulled = await self.workflow.pull.plan(source)
         except DifferentFilesError as error:

@@ -1,7 +1,5 @@
 """The Software step: the choice of how corosync is installed, the running build, or its result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Renders the progress of a build from source."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.cluster.events import ProgressState, StepAdvanced

@@ -1,7 +1,5 @@
 """The rows around the corosync.conf editor: effective settings, diagnostics and completions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Severity

@@ -1,7 +1,5 @@
 """Renders what a service is: its replication values, what differs between its nodes, its parameters and its unit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.cluster.phrasing import format_list

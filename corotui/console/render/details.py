@@ -1,10 +1,7 @@
 """Renders the details of a service or a node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_LISTED
@@ -35,9 +32,7 @@ from corotui.stack.pacemaker.fencing import Coverage, CoverageGap, CoverageKind
 from corotui.stack.pacemaker.resource_config import ActionOrder, Dependency, DependencyKind, Location, LocationRule
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.stack.pacemaker.values import format_score
-
-if TYPE_CHECKING:  # the history would slow down the console's startup
-    from corotui.monitor.history.store import LinkMetrics
+lazy from corotui.monitor.history.store import LinkMetrics
 
 _INDENT = "  "
 _MAX_EVENTS = 5
@@ -101,7 +96,7 @@ class DescribedParts:
     replication: Sequence[Row] = ()
     differences_title: str = ""
     differences: Sequence[Row] = ()
-    definitions: Mapping[str, Sequence[Row]] = field(default_factory=dict)
+    definitions: Mapping[str, Sequence[Row]] = frozendict()
     """By resource."""
 
 
@@ -284,7 +279,7 @@ class NodeBackground:
     facts: NodeFacts | None = None
     events: Sequence[RingEvent] = ()
     """The recent events of the whole cluster."""
-    figures: LinkMetrics | None = None
+    figures: "LinkMetrics | None" = None
     is_preview: bool = False
     """True to leave out the node's problems and its raw counters."""
 

@@ -1,7 +1,5 @@
 """Renders a failover test: each case with its prediction beside its observations."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import zip_longest
 

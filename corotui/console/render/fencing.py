@@ -1,7 +1,5 @@
 """Renders the fence devices, the power matrix, and the commands that corotui leaves to pcs and crmsh."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from corotui.changes.fence_devices.model import ManualAdvice

@@ -1,7 +1,5 @@
 """Renders findings and their fixes in the same way for every step."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.finding import Finding, Remedy, Risk, Severity

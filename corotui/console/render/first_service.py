@@ -1,7 +1,5 @@
 """Renders the way from a new cluster to its first service, on the overview."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage, monitored_cib, never_fenced_nodes

@@ -1,7 +1,5 @@
 """Renders the grid of services by nodes, for the Overview screen and for `corotui status`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Renders the header line: the cluster name, the worst facts, quorum and fencing. Trouble makes it a colored bar."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from corotui.cluster.finding import Severity, worst_severity

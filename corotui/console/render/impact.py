@@ -1,7 +1,5 @@
 """Renders the impact of a plan, for the Rollout step and for confirmation dialogs."""
 
-from __future__ import annotations
-
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.engine.approve.plan_text import PlanText
 

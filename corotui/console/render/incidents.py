@@ -1,7 +1,5 @@
 """Rows that show an incident: its summary, and a timeline with a column for each node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

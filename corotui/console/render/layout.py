@@ -3,8 +3,6 @@
 This module needs no terminal. Commands print `Row.line.plain`.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import field, replace
@@ -269,7 +267,7 @@ class RenderContext:
     """The cluster that suggested commands refer to."""
     shows_commands: bool = False
     """True if the operator has asked for the shell commands that corotui runs."""
-    changed_keys: Mapping[str, str] = field(default_factory=dict, compare=False)
+    changed_keys: Mapping[str, str] = field(default=frozendict(), compare=False)
     """What keys.toml has made of the screen's default keys."""
 
     def key(self, default: str) -> str:

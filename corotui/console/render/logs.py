@@ -1,11 +1,8 @@
 """Renders log lines, for the Logs screen and for the details of a node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
 from corotui.cluster.phrasing import format_clock
 from corotui.console.render.layout import LazyRow, Piece, RenderContext, Row, StyledLine, cut_rows, faint, item, mark
@@ -16,10 +13,8 @@ from corotui.stack.logs.last_errors import gravity
 from corotui.stack.logs.quotes import Gravity
 from corotui.stack.messages import explain_line
 from corotui.stack.messages.scope import is_stack_program, names_stack_unit
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.log_context.focus import LogFocus
-    from corotui.diagnosis.log_context.novelty import NewLine
+lazy from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.diagnosis.log_context.novelty import NewLine
 
 _LOG_PREFIX = regex(r"\s*(?:\[([A-Z]+) *\]|(crit|error|warning|notice|info|debug):) +")
 """The subsystem that corosync puts before a message, or the level that Pacemaker puts there."""

@@ -1,7 +1,5 @@
 """Renders the manual as plain text, for the console and for `corotui man`."""
 
-from __future__ import annotations
-
 import io
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Renders the Network step: candidate links, their endpoints, and probe results."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

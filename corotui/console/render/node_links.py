@@ -1,10 +1,7 @@
 """Renders one node's links and counters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import ceil
-from typing import TYPE_CHECKING
 
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_clock, format_count, format_duration
@@ -12,9 +9,7 @@ from corotui.console.render.layout import SPARKS, RenderContext, Row, StyledLine
 from corotui.console.render.ring import latency_text
 from corotui.console.render.table import Column, render_table
 from corotui.monitor.model import LinkView, NodeView
-
-if TYPE_CHECKING:  # the history would slow down the console's startup
-    from corotui.monitor.history.store import LinkMetrics
+lazy from corotui.monitor.history.store import LinkMetrics
 
 _WIDE = 110
 """The minimum page width for the full latency graph and the loss graph."""

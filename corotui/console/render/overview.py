@@ -1,10 +1,8 @@
 """Renders the problems and the nodes of the overview, for the Overview screen and for `corotui status`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.cluster.finding import MEMBER_MISSING, Finding, Severity, worst_severity
 from corotui.cluster.phrasing import format_clock, format_count
@@ -38,9 +36,7 @@ from corotui.monitor.services.coverage import (
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin
 from corotui.stack.logs.last_errors import without_decoration
 from corotui.stack.pacemaker.status import PacemakerStatus
-
-if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.diagnosis.doctor.guidance import Diagnosis
 
 MAX_UNFOLDED_NODES: Final = 5
 HEALTHY_NODES: Final = object()

@@ -1,7 +1,5 @@
 """Renders the table of prerequisites by node, for the console and for `corotui check`."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from corotui.cluster.finding import Severity, by_severity

@@ -1,7 +1,5 @@
 """Renders the progress of an operation as a table of steps and nodes."""
 
-from __future__ import annotations
-
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_duration, format_wait
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections, table_row

@@ -1,7 +1,5 @@
 """Renders a running or interrupted reboot, and separates its planned effects from real trouble."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.events import ProgressState
@@ -13,6 +11,7 @@ from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.model import Trouble
 from corotui.monitor.overview.nodes import UNFENCED, NodeCondition
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
+lazy from corotui.changes.reboot.plan_text import describe_moves
 
 _MAX_UNFOLDED_NODES = 5
 _ACTIVITIES = {
@@ -109,8 +108,6 @@ def render_reboot(reboot: RebootStatus, context: RenderContext) -> list[Row]:
 
 
 def _render_node(node: NodeRebootStatus, reboot: RebootStatus, name_width: int, context: RenderContext) -> StyledLine:
-    from corotui.changes.reboot.plan_text import describe_moves  # imported late to speed up the first frame
-
     name = StyledLine(StyledLine((node.name, "strong")).pad(name_width), "  ")
     if node.name == reboot.node:
         start = StyledLine(mark("running" if reboot.is_running else "needs"), name)

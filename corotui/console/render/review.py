@@ -1,7 +1,5 @@
 """Renders the resilience review, for its screen and for `corotui review`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain, zip_longest
 

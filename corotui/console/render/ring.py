@@ -1,7 +1,5 @@
 """Renders the Ring screen: each node's view of the membership, and the links, quorum device and events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import field, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Renders the choice of how corosync is installed, and the result of the installation."""
 
-from __future__ import annotations
-
 from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.cluster.phrasing import format_count
@@ -158,7 +156,7 @@ def _releases(install: Install) -> tuple[Release, ...]:
     """Return the releases to build, or only corosync if the settings are not complete yet."""
     try:
         return releases_to_build(install)
-    except (RefusedError, UsageError):
+    except RefusedError, UsageError:
         return (Release("corosync", version_to_build(install), ""),)
 
 

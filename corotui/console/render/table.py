@@ -1,18 +1,13 @@
 """Tables that are defined by a list of columns, so that each heading stays with its value."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
-from typing import Generic, TypeVar
 
 from corotui.classes import dataclass
 from corotui.console.render.layout import RenderContext, Row, Value
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class Column(Generic[T]):
+class Column[T]:
     """A heading, and the function that returns the cell of an item."""
 
     heading: str
@@ -20,7 +15,7 @@ class Column(Generic[T]):
     right_aligned: bool = False
 
 
-def render_table(columns: Sequence[Column[T]], items: Iterable[T], context: RenderContext) -> list[Row]:
+def render_table[T](columns: Sequence[Column[T]], items: Iterable[T], context: RenderContext) -> list[Row]:
     """Return the row of headings, then a row for each item."""
     headings = [column.heading for column in columns]
     cells = [[column.value(item) for column in columns] for item in items]

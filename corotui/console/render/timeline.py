@@ -1,7 +1,5 @@
 """Renders a timeline, for the Ring screen and for `corotui history`."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence

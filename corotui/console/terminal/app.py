@@ -4,8 +4,6 @@ Keys are handled in the order in which they were typed, and only changed cells a
 an internal error never aborts work on nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

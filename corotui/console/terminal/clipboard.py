@@ -3,8 +3,6 @@
 Terminals do not confirm the copy, so the text is also written to a file.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ Textual's own writer thread queues 30 writes. The next write blocks the event lo
 (Textual 8.2.8).
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

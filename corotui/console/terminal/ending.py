@@ -5,8 +5,6 @@ loop nor one in a worker thread. So a thread of its own watches the terminal and
 shutdown takes too long. It never does that while a change is running.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

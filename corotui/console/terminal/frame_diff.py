@@ -4,8 +4,6 @@ Textual 8.2.8 writes whole widgets even if their cells are unchanged, which take
 connection. Every cell passes through this module, so it also replaces control characters, whichever widget drew them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import groupby

@@ -1,7 +1,5 @@
 """The interfaces of the app's two pages: an open cluster, and the cluster list."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from textual.screen import Screen

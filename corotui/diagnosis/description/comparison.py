@@ -1,7 +1,5 @@
 """What differs between the nodes of a service, whether or not the doctor has a finding about it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from corotui.classes import dataclass

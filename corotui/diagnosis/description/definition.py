@@ -1,9 +1,7 @@
 """A resource's parameters beside its agent's description of them, and its systemd unit. Secrets are removed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 from functools import partial
 
 from corotui.classes import dataclass
@@ -74,11 +72,11 @@ class Definition:
     summary: str = ""
     """The agent's description of itself."""
     parameters: tuple[Parameter, ...] = ()
-    defaults: Mapping[str, str] = field(default_factory=dict)
+    defaults: Mapping[str, str] = frozendict()
     """Those of the parameters that are not set."""
     unit_lines: tuple[str, ...] = ()
     """The unit's file and its drop-ins, each after a comment with its path."""
-    unit_states: Mapping[str, str] = field(default_factory=dict)
+    unit_states: Mapping[str, str] = frozendict()
     """What systemd says about the unit, by node."""
     problem: str = ""
     """Why the agent's description or the unit's files were not read."""

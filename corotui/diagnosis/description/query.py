@@ -1,7 +1,5 @@
 """Queries the nodes for the description of a service. Nothing is changed, and nothing is stored."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The input of a diagnosis: all that was read about a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from corotui.classes import dataclass

@@ -1,10 +1,7 @@
 """The diagnosis of nodes, reports, archives and pasted text, from what was read to the next step. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
@@ -32,9 +29,8 @@ from corotui.monitor.changes.unfinished import deferring_to_changes, with_change
 from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.doctor.saved.case import SavedCase
+lazy from corotui.diagnosis.doctor.saved import answer, checks, order
+lazy from corotui.diagnosis.doctor.saved.case import SavedCase
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,9 +58,7 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     Raises FileError for saved input in which nothing can be checked.
     """
     if not isinstance(case, Case):
-        # Saved input has checks of its own, which live nodes should not wait for. No fix can be planned without nodes.
-        from corotui.diagnosis.doctor.saved import answer, checks, order
-
+        # Saved input has checks of its own. No fix can be planned without nodes.
         checked = checks.check_input(case)
         linked = order.assessed(checked.findings)
         limits = answer.limits_of(case, checked, linked)

@@ -1,7 +1,5 @@
 """Runs an examination: collects evidence, diagnoses it, and samples the nodes again if the result is inconclusive."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

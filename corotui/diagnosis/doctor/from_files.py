@@ -1,7 +1,5 @@
 """Reads whatever the operator has for `diagnose`: logs, status output, a CIB, archives or a corotui report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -25,6 +23,7 @@ from corotui.stack.logs.material import Material
 from corotui.stack.logs.unpack import is_archive
 from corotui.stack.pacemaker.files import find_cib, open_input
 from corotui.stack.pacemaker.offline import local_shell
+lazy from corotui.diagnosis.log_context.saved import new_lines_in_files
 
 _HEAD = 4096
 _CibInput = str | tuple[str, BufferedReader]
@@ -72,8 +71,6 @@ async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
     assert assessment.limits is not None
     new_lines = None
     if assessment.incidents and not material.errors.is_excerpt and not any(map(is_solved, assessment.findings[:1])):
-        from corotui.diagnosis.log_context.saved import new_lines_in_files  # an excerpt has no earlier lines
-
         new_lines = new_lines_in_files(paths, assessment.incidents[0], assessment.incidents)
     return FileDiagnosis(assessment.findings, assessment.guidance, assessment.limits, new_lines)
 

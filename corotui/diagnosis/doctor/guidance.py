@@ -1,11 +1,8 @@
 """The result of a diagnosis, with the outage and the next step, as all views show it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field, replace
 from math import inf
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, moment
@@ -20,10 +17,8 @@ from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
 from corotui.monitor.stability.lasting import has_lasted
-
-if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-    from corotui.stack.logs.unread_lines import UnreadLines
+lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+lazy from corotui.stack.logs.unread_lines import UnreadLines
 
 _LEFT_IN_MAINTENANCE = "An unfinished change has left maintenance mode on, so Pacemaker recovers nothing."
 
@@ -160,7 +155,7 @@ class InputLimits:
     """False if the input could not have shown every failure, as with logs alone or a status that is cut."""
     asks_for_input: bool = False
     """True if the last sentence is the next step, because the input may not show the cause."""
-    unread: UnreadLines | None = None
+    unread: "UnreadLines | None" = None
     """None for a report."""
 
 
@@ -173,7 +168,7 @@ class Diagnosis:
     symptoms: Symptoms
     """What the monitor saw at that time."""
     findings: tuple[Finding, ...] = ()
-    evidence: tuple[NodeEvidence, ...] = ()
+    evidence: "tuple[NodeEvidence, ...]" = ()
     conf: bytes | None = None
     """The corosync.conf that the nodes were compared with."""
     is_complete: bool = False

@@ -1,10 +1,7 @@
 """Chooses the moment, the nodes and the log files for a finding, a service, a node, a link or an event. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, lasting, moment, owner_of
@@ -17,9 +14,8 @@ from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.services.check_result import failing_services
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.stack.pacemaker.resource import Resource
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.diagnosis.doctor.guidance import Diagnosis
+lazy from corotui.diagnosis.doctor.parts import affected_nodes
 
 _REPORTED_WITHIN = 5.0  # seconds by which the logs and the CIB can differ about the time of a failure
 _OF_NODES = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE)
@@ -34,8 +30,6 @@ class FocusFinder:
     """The recent incidents, with their nodes and resources."""
 
     def of_finding(self, finding: Finding) -> LogFocus:
-        from corotui.diagnosis.doctor.parts import affected_nodes  # the console opens sooner without the doctor
-
         if self._members(finding.place):
             return self.of_resource(finding.place)
         nodes = sorted(affected_nodes(finding) & {view.name for view in self.ring.nodes})

@@ -1,7 +1,5 @@
 """Which nodes and parts a finding is about, and whether two findings report the same fault."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.basis import SEEN

@@ -4,8 +4,6 @@ A report is a JSON document, or an HTML page that embeds the document. The page 
 resources.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,17 +1,12 @@
 """Decides whether a diagnosis still describes the cluster that the monitor sees. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from corotui.cluster.finding import RESTARTS, Finding
 from corotui.monitor.diagnosis_trigger import Symptoms
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.model import Ring
-
-if TYPE_CHECKING:  # the console opens sooner without the doctor
-    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 
 LOOP_REFRESH = 30.0
 """The most seconds between two diagnoses of a loop. Its symptoms do not show when it has ended."""

@@ -1,7 +1,5 @@
 """Derive what would prevent an incident. Advice states facts too, so each measure has the lines that call for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The sentences about what would prevent an incident, and about what its logs leave open."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import format_clock
 from corotui.diagnosis.incidents.model import Prevention, PreventionKind, Unknown, UnknownKind
 from corotui.diagnosis.incidents.time_text import format_seconds

@@ -7,8 +7,6 @@
 5. `loops.py` merges the incidents that are rounds of one fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf

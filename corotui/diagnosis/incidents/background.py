@@ -1,7 +1,5 @@
 """Add to an incident what preceded its trigger: the last errors and the changes. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence

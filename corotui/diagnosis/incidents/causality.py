@@ -6,8 +6,6 @@ fits the signal, and a known mechanism leads from the one to the other. Each kin
 lists the conditions that can cause it, the most specific first. Any other signal is the trigger of a new episode.
 """
 
-from __future__ import annotations
-
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents import daemons
 from corotui.diagnosis.incidents.conditions import OpenConditions, Unresolved

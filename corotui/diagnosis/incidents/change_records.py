@@ -1,7 +1,5 @@
 """Read the sections of collect.sh about packages, files and logins. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, tzinfo

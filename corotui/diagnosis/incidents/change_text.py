@@ -1,7 +1,5 @@
 """The sentences about changes and about the errors before a failure. The doctor and `why` both use them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

@@ -1,7 +1,5 @@
 """Collect what people, programs and packages changed on the nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby

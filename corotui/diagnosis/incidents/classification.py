@@ -1,7 +1,5 @@
 """Determine the most severe result of an incident, which gives it its kind. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.diagnosis.incidents.drafts import Draft

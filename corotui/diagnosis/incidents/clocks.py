@@ -1,7 +1,5 @@
 """Measure clock skew from the logs. All members log a new membership within milliseconds of each other."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Derive the events that monitoring cannot see, or has missed: fencings, reboots, outages and fixes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf

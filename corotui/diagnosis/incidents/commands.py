@@ -1,7 +1,5 @@
 """Attribute a stop, a fencing or a crash to the command that an administrator ran with sudo or corotui."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from math import inf

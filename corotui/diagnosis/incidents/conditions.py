@@ -4,8 +4,6 @@ A signal opens a condition, and an observed event ends it: a rejoin, a start or 
 only if the logs never show that event.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, auto

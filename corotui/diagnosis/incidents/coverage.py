@@ -1,7 +1,5 @@
 """Which periods each node's logs cover, and which programs they would show. Absence of a line counts only there."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """The sentences that describe which logs were read, and what is missing from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_datetime, format_list

@@ -1,7 +1,5 @@
 """Which of the cluster's daemons ends when another one on its node has ended. Pure."""
 
-from __future__ import annotations
-
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent

@@ -4,8 +4,6 @@ A timeline ends when the cluster has reacted, but a node or a resource can stay 
 whether a problem of the present still belongs to an incident.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The sentences about the scheduler's decisions and their causes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.phrasing import excerpt, format_list

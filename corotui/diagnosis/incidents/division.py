@@ -3,8 +3,6 @@
 One sweep gives each signal to the episode that `causality.py` finds among the open conditions of `conditions.py`.
 """
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.causality import Causality
 from corotui.diagnosis.incidents.conditions import OpenConditions
 from corotui.diagnosis.incidents.episodes import Episode

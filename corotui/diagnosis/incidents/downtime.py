@@ -4,8 +4,6 @@ The lower bound runs from the first proof that a service was down to the first s
 The upper bound runs from the last moment at which it may still have served to its successful start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The sentences about outages, and about link failures that cost no membership."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_clock, format_count, format_datetime, format_link, format_list

@@ -1,7 +1,5 @@
 """Give each episode its trigger, its fencings, and the period in which the cluster reacted to it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field
 from math import inf

@@ -1,7 +1,5 @@
 """Draw the timeline of an incident as SVG: a lane for each node, and a bar for each downtime, on one time axis."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 

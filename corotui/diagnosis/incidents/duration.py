@@ -1,7 +1,5 @@
 """How long the fault of each incident lasted on its nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from math import inf

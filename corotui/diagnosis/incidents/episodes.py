@@ -1,7 +1,5 @@
 """The events of one incident, before its trigger is known."""
 
-from __future__ import annotations
-
 from dataclasses import field
 
 from corotui.classes import dataclass

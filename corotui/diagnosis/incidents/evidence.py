@@ -1,7 +1,5 @@
 """The base of everything that an incident report claims."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.classes import dataclass

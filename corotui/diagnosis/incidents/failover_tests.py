@@ -3,8 +3,6 @@
 A line explains only the first incident after it, and only if that incident looks like the announced fault.
 """
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.loss import Loss
 from corotui.diagnosis.incidents.model import SWITCHOVER, Confidence, Trigger, TriggerKind

@@ -1,7 +1,5 @@
 """Determine who fenced whom, how and with which result. Resets by a watchdog count as fencing."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Give incidents the errors that were collected from log files, as `live_errors.py` does from the nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

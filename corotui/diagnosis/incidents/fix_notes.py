@@ -1,7 +1,5 @@
 """The line in which a fix notes its cause on the nodes. Released notes must stay readable, so never reword it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from corotui.diagnosis.incidents.model import KeptCause

@@ -1,7 +1,5 @@
 """Render incidents as one HTML page. The page runs no scripts and loads nothing, and text from logs stays text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from corotui.cluster.html_page import html_element, html_text, page_start

@@ -1,7 +1,5 @@
 """The events of all nodes on one clock, with the boots and the quorum of each node."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Infer the trigger if no line names a cause: from what a lost node logged, or from what it would have logged."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands

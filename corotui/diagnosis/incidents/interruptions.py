@@ -1,7 +1,5 @@
 """Outages that no failure explains: Pacemaker's scheduler stopped, moved, demoted or restarted a service."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 

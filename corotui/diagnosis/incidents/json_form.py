@@ -1,7 +1,5 @@
 """The JSON form of an incident report, and its schema. Both are derived from the dataclasses."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Summarize the link failures that no incident explains. They are often the only warning before a node is lost."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

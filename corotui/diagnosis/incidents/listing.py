@@ -1,7 +1,5 @@
 """The list of incidents: all of a short period, or the most severe of a long one with a count of the rest. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

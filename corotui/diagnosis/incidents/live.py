@@ -1,7 +1,5 @@
 """Collect the log events of all nodes, with one command per node. The nodes filter their logs."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Adds to token losses and timeouts what their machines were doing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace

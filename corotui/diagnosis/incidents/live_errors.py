@@ -1,7 +1,5 @@
 """Read the errors before the triggers of incidents on the nodes, from any program and from the resources' log files."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

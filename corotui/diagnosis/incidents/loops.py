@@ -5,8 +5,6 @@ cluster recovers each time, the rounds are incidents with the same trigger and e
 so they are merged from the third. The first round gives a loop its cause, which no later round changes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence

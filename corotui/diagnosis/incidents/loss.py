@@ -1,7 +1,5 @@
 """What the nodes logged around the moment at which the cluster noticed a problem, and which nodes it lost."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property

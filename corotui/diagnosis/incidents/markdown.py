@@ -1,7 +1,5 @@
 """Render incidents as Markdown for a ticket."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.cluster.markdown import bullets, code_block, escaped, table

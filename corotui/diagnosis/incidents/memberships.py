@@ -1,7 +1,5 @@
 """What a change of corosync's membership means for the node that has logged it. Pure."""
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.signals import DECISION_KINDS
 from corotui.stack.logs.kinds import LogKind

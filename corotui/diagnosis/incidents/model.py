@@ -3,8 +3,6 @@
 Times are Unix timestamps that are corrected for clock skew. `corotui.diagnosis.incidents.text` renders the sentences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
 from enum import StrEnum
@@ -168,7 +166,7 @@ class LoggedChange(Statement):
     is_cause: bool = False
     """True if it names what the symptom is about."""
     next_starts: Mapping[tuple[str, str], float] = field(
-        default_factory=dict, compare=False, repr=False, metadata=TRANSIENT
+        default=frozendict(), compare=False, repr=False, metadata=TRANSIENT
     )
     """For each resource and node, the time of the first successful start after the change."""
 
@@ -218,7 +216,7 @@ class SchedulerDecision(Statement):
     replay: ReplayResult = ReplayResult.NOT_TRIED
     causes: tuple[InputChange, ...] = ()
     """The differences from the previous input without which the simulation does not have the action."""
-    scores: Mapping[str, int] = field(default_factory=dict, hash=False)
+    scores: Mapping[str, int] = field(default=frozendict(), hash=False)
     obstacles: tuple[InputChange, ...] = ()
     """What kept a stopped resource from running. The removal of any one lets the simulation run it."""
     stickiness: int | None = None
@@ -664,7 +662,7 @@ class IncidentReport:
     incidents: tuple[Incident, ...]
     """Oldest first."""
     nodes: tuple[NodeLogs, ...]
-    node_names: Mapping[int, str] = field(default_factory=dict)
+    node_names: Mapping[int, str] = frozendict()
     clock_offsets: tuple[ClockOffset, ...] = ()
     """Nodes with a correct clock are omitted."""
     gaps: tuple[LogGap, ...] = ()

@@ -1,7 +1,5 @@
 """Give each node one name, although logs refer to it by host name, Pacemaker name or node ID."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

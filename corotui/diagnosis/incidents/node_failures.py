@@ -1,7 +1,5 @@
 """When a node stopped serving its resources, as far as the logs bound it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf

@@ -1,7 +1,5 @@
 """For how long the logs would have shown that a resource started somewhere."""
 
-from __future__ import annotations
-
 from math import inf
 
 from corotui.diagnosis.incidents.coverage import LogTopic

@@ -4,8 +4,6 @@ An outage that begins with a failure or a lost node belongs to that signal. Any 
 transition, and belongs to the last signal before that transition whose nodes or resources the transition is about.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from operator import itemgetter

@@ -5,8 +5,6 @@ promoted instances serve. It ends with the next sign that any instance may serve
 outage into the statement that the logs support.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import field
 from heapq import merge

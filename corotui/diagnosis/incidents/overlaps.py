@@ -4,8 +4,6 @@ Without fencing, Pacemaker starts a resource although the node that it has lost 
 does the same with no-quorum-policy=ignore (Pacemaker Explained, "Cluster Options").
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Sequence

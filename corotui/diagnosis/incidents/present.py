@@ -1,7 +1,5 @@
 """What is wrong with the cluster now, and which incident each problem belongs to. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """Translate the health of a live cluster into the terms of incidents. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.extent import lasting

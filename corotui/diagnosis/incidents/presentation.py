@@ -1,7 +1,5 @@
 """What the console, the Markdown report and the HTML report have in common."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator
 

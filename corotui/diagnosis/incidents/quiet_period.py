@@ -4,8 +4,6 @@ Whatever the test cannot read makes the period not quiet. So it names no gap; th
 reads only the journals, and misses a fencing whose lines were deleted from the middle of all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.commands import command

@@ -1,7 +1,5 @@
 """State for how long nodes had no quorum. That ends when quorum returns, or when the node goes down."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Link boots to the episodes in which their nodes went down. Pure."""
 
-from __future__ import annotations
-
 from math import inf
 
 from corotui.cluster.extent import belongs_to, lasting, moment

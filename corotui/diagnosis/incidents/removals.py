@@ -1,7 +1,5 @@
 """Find the periods in which a resource was deleted from the configuration. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What the logs reveal about resources: their types, and which lines report a new failure."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

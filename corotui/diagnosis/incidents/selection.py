@@ -6,8 +6,6 @@
 4. Otherwise it is the latest incident, because that is what has paged the operator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import StrEnum

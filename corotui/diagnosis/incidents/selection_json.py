@@ -1,7 +1,5 @@
 """The document that `why --json` prints: the report, why one incident is explained, and the present state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

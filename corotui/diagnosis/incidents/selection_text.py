@@ -1,7 +1,5 @@
 """The first sentences of an answer: the present state, and whether the explained incident is over."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import format_age, format_clock, format_date, format_datetime
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LinkFailures
 from corotui.diagnosis.incidents.present import is_recurring, last_onset

@@ -1,7 +1,5 @@
 """How much an incident matters. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import IntEnum
 

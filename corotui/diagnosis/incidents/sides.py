@@ -1,7 +1,5 @@
 """Derive the partitions into which a cluster was divided, from the members that each node saw. Pure."""
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.memberships import keeps_quorum

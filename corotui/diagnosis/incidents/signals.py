@@ -1,7 +1,5 @@
 """The log events that can begin or continue an incident. Pure."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.diagnosis.incidents.index import CONTROLLERS, EventIndex

@@ -1,7 +1,5 @@
 """The outcome of an orderly stop on one node, and what such a stop explains. Pure."""
 
-from __future__ import annotations
-
 from corotui.diagnosis.incidents.daemons import ended_daemon
 from corotui.diagnosis.incidents.episodes import QUIET, Episode
 from corotui.diagnosis.incidents.index import EventIndex

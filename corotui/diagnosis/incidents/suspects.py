@@ -4,8 +4,6 @@ A change is a cause only if it changed the resource, unit, file or address that 
 that it is recent, or mentions a name.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter

@@ -1,10 +1,7 @@
 """The sentences that describe an incident. The command, the console and the written reports all use them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_datetime, format_list
@@ -168,8 +165,6 @@ _EVERY_ROUND = (
     *(IncidentKind.ORDERLY_REBOOT, IncidentKind.SERVICE_INTERRUPTED),
 )
 
-_Statement = TypeVar("_Statement", bound=Statement)
-
 
 def list_headlines(incidents: Sequence[Incident]) -> list[str]:
     """Return the headlines for a table, without the domains of the nodes."""
@@ -233,7 +228,7 @@ class Sentence:
 def summary(incident: Incident, *, verbose: bool = False) -> list[tuple[str, list[Sentence]]]:
     """Return the sections of the explanation as pairs of a label and sentences. Empty sections are omitted."""
 
-    def shown(statements: Sequence[_Statement]) -> Sequence[_Statement]:
+    def shown[S: Statement](statements: Sequence[S]) -> Sequence[S]:
         return statements if verbose or incident.loop is None else statements[-_MAX_OF_LOOP:]
 
     other_changes = [change for change in incident.changes if verbose and not change.is_cause]

@@ -1,7 +1,5 @@
 """Times and durations with the precision that a post-mortem needs."""
 
-from __future__ import annotations
-
 import time
 
 

@@ -1,7 +1,5 @@
 """Select the events that tell the story of an incident, and merge repetitions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Assign the scheduler's log lines to its transitions. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

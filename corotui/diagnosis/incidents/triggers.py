@@ -4,8 +4,6 @@ The first signal selects the branch. After a failed stop or a fencing request, l
 If a node was lost first, its own log tells whether it was stopped, crashed, paused, cut off or silent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

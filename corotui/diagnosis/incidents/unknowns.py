@@ -1,7 +1,5 @@
 """The questions about an incident that its logs leave open."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.diagnosis.incidents.episodes import Episode

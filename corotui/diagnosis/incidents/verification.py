@@ -1,7 +1,5 @@
 """Give the scheduler's decisions their verified causes, from the inputs that it has saved."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from copy import deepcopy
@@ -105,7 +103,7 @@ class _Verifier:
             for decision in incident.decisions:
                 try:
                     decisions.append(await self._verified(decision) if clock() < deadline else decision)
-                except (CorotuiError, RecursionError):
+                except CorotuiError, RecursionError:
                     decisions.append(replace(decision, replay=ReplayResult.FAILED))
             completed = with_verified_decisions(incident, list(map(self._with_damage, decisions)))
             verified.append(with_verified_removals(completed))

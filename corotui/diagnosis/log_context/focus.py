@@ -1,7 +1,5 @@
 """The moment, the nodes and the log files that a look at the logs is about. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import field, replace
 from math import inf

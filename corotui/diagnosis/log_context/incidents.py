@@ -1,7 +1,5 @@
 """Decides for which incident the new lines are worth reading, and what its focus is. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from corotui.cluster.extent import Extent, lasting

@@ -1,7 +1,5 @@
 """The kind of a log line: its program and its words, without what differs between repetitions. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final

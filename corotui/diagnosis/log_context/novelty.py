@@ -11,8 +11,6 @@ A kind of line is usual, and left out, in three cases:
 Stack traces are left out too. Of the cluster's daemons, only errors that give a reason stay. corotui explains the rest.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

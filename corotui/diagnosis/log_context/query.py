@@ -1,7 +1,5 @@
 """Reads the journal and the log files around a moment. The nodes filter them, and limit the time and the size."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The result of a look at the logs, from the nodes or from files. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from enum import StrEnum

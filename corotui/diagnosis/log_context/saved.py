@@ -3,8 +3,6 @@
 The moment is known only after the first pass. Only the blocks around it are parsed, so the size of a log adds little.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Chooses among the new lines if there are too many to read. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.extent import belongs_to, lasting, moment

@@ -1,7 +1,5 @@
 """The sentences about new log lines, for the commands and the console."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What a plan reports about the layers above corosync: the layers, their resets and other risks."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

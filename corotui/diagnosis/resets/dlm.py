@@ -1,7 +1,5 @@
 """The state of the distributed lock manager (DLM) on one node. GFS2, OCFS2 and lvmlockd use it."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line

@@ -1,9 +1,6 @@
 """One description of everything above corosync that can reset or fence a node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from dataclasses import field
 from enum import StrEnum
 
 from corotui.classes import dataclass
@@ -71,7 +68,7 @@ NO_NODE_STACK = NodeStack()
 class Stack:
     """The software above corosync on all nodes that were queried."""
 
-    nodes: Mapping[str, NodeStack] = field(default_factory=dict)
+    nodes: Mapping[str, NodeStack] = frozendict()
 
     def of(self, node: str) -> NodeStack:
         """Return the stack of a node. It is empty if the node was not queried."""

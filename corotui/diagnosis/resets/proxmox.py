@@ -5,8 +5,6 @@ master. Both feed the watchdog only after a write to /etc/pve (pve-ha-manager 5.
 watchdog for 10 to 15 minutes after the last resource was removed, so resources.cfg does not tell whether it is armed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

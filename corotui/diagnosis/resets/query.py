@@ -1,7 +1,5 @@
 """Queries the software above corosync on the nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Mapping

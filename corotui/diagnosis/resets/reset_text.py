@@ -1,7 +1,5 @@
 """Describes predicted resets for operators."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list

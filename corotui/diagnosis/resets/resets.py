@@ -1,7 +1,5 @@
 """Predicts which nodes are reset or fenced in a transition. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.diagnosis.resets.consequences import Reset, ResetReason

@@ -1,7 +1,5 @@
 """Finds corosync settings that are unsafe under SBD, DLM or Pacemaker, even if they reset no node immediately. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from corotui.cluster.finding import Severity

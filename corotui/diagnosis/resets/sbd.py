@@ -1,10 +1,7 @@
 """The SBD settings of one node."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from dataclasses import field
 from math import ceil
 
 from corotui.classes import dataclass
@@ -45,7 +42,7 @@ class Sbd:
     """How long systemd waits for sbd to start, or None if the time is unlimited or unknown."""
     path: str = "/etc/sysconfig/sbd"
     """The path of the settings file."""
-    settings: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = frozendict()
     """The SBD_* variables of the settings file."""
 
     @property

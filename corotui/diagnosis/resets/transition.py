@@ -1,9 +1,7 @@
 """Describes what corosync will do, in a planned change or in a supposed failure. The layers above react to this."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 from functools import lru_cache
 
 from corotui.classes import dataclass
@@ -19,7 +17,7 @@ _DEFAULT_SYNC_TIMEOUT_MS = 30_000  # corosync-qdevice(8)
 class CorosyncSettings:
     """The settings in corosync.conf on which the layers above corosync depend."""
 
-    node_ids: Mapping[str, int] = field(default_factory=dict)
+    node_ids: Mapping[str, int] = frozendict()
     """The ID of each node in the nodelist, by name."""
     node_votes: int = 0
     """The sum of the nodes' votes, or 0 if votes are not counted."""

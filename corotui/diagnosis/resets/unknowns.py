@@ -1,7 +1,5 @@
 """Finds what a prediction of resets could not read. Unknown is not safe, so each result refuses the change. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity

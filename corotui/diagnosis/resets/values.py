@@ -1,7 +1,5 @@
 """Parses the settings files of SBD and DLM, and the properties of systemd units."""
 
-from __future__ import annotations
-
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
 from corotui.patterns import regex

@@ -4,8 +4,6 @@ The digest is stored with each failover test. It leaves out what the cluster cha
 secrets, because a weak password can be guessed from its hash. A new method makes all past tests look outdated.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Derives the review from the evidence and the simulations. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 

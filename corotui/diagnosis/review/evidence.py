@@ -1,7 +1,5 @@
 """The data from which a review is derived."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 
@@ -27,7 +25,7 @@ _CLOUD_AGENTS = {
 class NodeFencing:
     """What one node can fence, and how its cluster services start."""
 
-    devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    devices: Mapping[str, tuple[str, ...]] = frozendict()
     """The devices with which this node can fence each peer, by Pacemaker name, if the query succeeded."""
     disabled_units: tuple[str, ...] = ()
     """The units, among corosync and pacemaker, that do not start at boot."""
@@ -43,12 +41,12 @@ class ReviewEvidence:
     settings: CorosyncSettings
     """The settings that the members are running."""
     stack: Stack = field(default_factory=Stack)
-    facts: Mapping[str, NodeFacts] = field(default_factory=dict)
-    addresses: Mapping[str, Mapping[int, str]] = field(default_factory=dict)
+    facts: Mapping[str, NodeFacts] = frozendict()
+    addresses: Mapping[str, Mapping[int, str]] = frozendict()
     """The address of each node on each link."""
     configured_votes: int | None = None
     """The expected votes according to corosync.conf, or None if they follow the membership."""
-    fencing: Mapping[str, NodeFencing] = field(default_factory=dict)
+    fencing: Mapping[str, NodeFencing] = frozendict()
     live_cib: Cib | None = None
     """The CIB with its status section, which has the fail counts and the transient attributes."""
     is_from_file: bool = False

@@ -1,7 +1,5 @@
 """Derives the membership and quorum that follow from each single failure. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.conf.host import parse_address

@@ -1,7 +1,5 @@
 """Predicts who fences a lost node, with which device, and when. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import ceil
 

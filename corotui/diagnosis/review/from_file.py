@@ -1,7 +1,5 @@
 """Reviews a cluster from its CIB, without access to the nodes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import replace

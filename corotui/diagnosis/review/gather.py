@@ -1,7 +1,5 @@
 """Collects the evidence for a review, and lets Pacemaker simulate each failure. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The result of a resilience review."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

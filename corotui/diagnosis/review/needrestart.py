@@ -1,7 +1,5 @@
 """Finds out whether needrestart would restart corosync or Pacemaker after an unattended upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.cluster.reading import Absent, Unread

@@ -1,7 +1,5 @@
 """Combines quorum, fencing and Pacemaker's simulation into the outcome of one failure. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import ceil

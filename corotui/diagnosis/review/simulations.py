@@ -1,7 +1,5 @@
 """Lets Pacemaker's scheduler simulate each failure. Changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Renders the outcome of a failure as the cells of a table row."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Refuses a plan while another change is unfinished."""
 
-from __future__ import annotations
-
 from corotui.directory.directory import Directory
 from corotui.engine.approve.conflicts import ANY_CHANGE, Intent, refuse_conflict
 from corotui.engine.approve.refusal import Refusal

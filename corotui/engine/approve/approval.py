@@ -8,10 +8,9 @@ Every command and console action that changes a cluster follows the same three s
    `PlanChangedError` if files or nodes have changed. The interface then starts again at step 1.
 """
 
-from __future__ import annotations
-
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
@@ -23,6 +22,7 @@ from corotui.engine.approve.overrides import DATA_LOSS, NO_OVERRIDES, OUTCOME_UN
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.impact import Impact, ResourceEffect
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
+from corotui.loading import load_remaining_code
 
 _STATE_FINDINGS = ("degraded", "proxmox-ceph", "pmxcfs-diverged", IMPACT_UNKNOWN, OUTCOME_UNKNOWN, DECLARED_DEAD)
 """The codes of a fault or an unknown state. To accept one does not accept a later one with the same code."""
@@ -52,12 +52,8 @@ class ChangePlan(Protocol):
         """A summary of the plan's inputs and actions. Two plans with equal fingerprints need only one approval."""
 
 
-P = TypeVar("P", bound=ChangePlan)
-Q = TypeVar("Q", bound=ChangePlan)
-
-
 @dataclass(frozen=True)
-class Approved(Generic[P]):
+class Approved[P: ChangePlan]:
     """An approved plan. Creating an instance fails if the plan has a refusal that is not overridden."""
 
     plan: P
@@ -75,12 +71,12 @@ class Approved(Generic[P]):
         codes = sorted(all_overrides(self.plan).findings.difference(_STATE_FINDINGS))
         return (*harms_of(self.plan.impact), *(Harm(HarmKind.FINDING, code) for code in codes))
 
-    def part(self, plan: Q) -> Approved[Q]:
+    def part[Q: ChangePlan](self, plan: Q) -> Approved[Q]:
         """Return an approval, with the same overrides, for a subplan that was shown as part of the approved plan."""
         return Approved(plan, self.overrides, self.prompted)
 
 
-def approve(plan: P, overrides: Overrides = NO_OVERRIDES, *, prompted: bool = True) -> Approved[P]:
+def approve[P: ChangePlan](plan: P, overrides: Overrides = NO_OVERRIDES, *, prompted: bool = True) -> Approved[P]:
     """Return the approved plan. Raises RefusedError with every refusal that is not overridden."""
     return Approved(plan, overrides, prompted)
 
@@ -140,11 +136,12 @@ def raise_refusals(plan: ChangePlan, overrides: Overrides) -> None:
     raise RefusedError(what, node=first.node, next_step=" ".join(next_steps), codes=codes)
 
 
-async def verify(approved: Approved[P], plan_again: Callable[[], Awaitable[P]]) -> None:
+async def verify[P: ChangePlan](approved: Approved[P], plan_again: Callable[[], Awaitable[P]]) -> None:
     """Raise PlanChangedError if planning again gives a different plan. Call this while holding the locks.
 
     The check is skipped for a plan that was approved without a prompt, because that plan is only moments old.
     """
+    await asyncio.to_thread(load_remaining_code)
     if not approved.prompted:
         return
     current = await plan_again()

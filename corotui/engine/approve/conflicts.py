@@ -1,7 +1,5 @@
 """Decides whether a change may run while another one is unfinished. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """The harms of a plan, which an approval accepts and the steps use up. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from enum import StrEnum

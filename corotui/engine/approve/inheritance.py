@@ -1,7 +1,5 @@
 """Decides which of the harms that were accepted with a change its recovery inherits. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
@@ -46,7 +44,7 @@ def _read_accepted(saved: Mapping[str, object]) -> Accepted:
         if ACCEPTED in saved:
             return decode(Accepted, saved[ACCEPTED])
         return Accepted(tuple(_released_harms(saved)))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return NOTHING_ACCEPTED
 
 

@@ -1,7 +1,5 @@
 """Reasons to refuse a plan, the flags that override them, and the refusals that a plan's impact causes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from corotui.classes import dataclass

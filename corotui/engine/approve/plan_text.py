@@ -1,7 +1,5 @@
 """The parts of a plan that an operator reads. The commands and the console show them in the same order."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """The plan of a recovery, for a change of any kind. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import StrEnum
 
@@ -51,7 +49,7 @@ class RecoveryPlan:
     impact: Impact = NO_IMPACT
     inherited: Overrides = NO_OVERRIDES
     """The overrides that need not be given again, because all their harms were accepted and are unused."""
-    observed: Fingerprint = field(default_factory=dict)
+    observed: Fingerprint = frozendict()
     """The state of the cluster directory and of the nodes when the plan was made."""
     failed_checks: tuple[Refusal, ...] = ()
     expectation: Expectation | None = None

@@ -1,7 +1,5 @@
 """A reason not to run a plan, and the flags that can override one."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

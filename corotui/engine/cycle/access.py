@@ -1,7 +1,5 @@
 """Finds the nodes that corotui cannot reboot, because it runs there or connects through them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The conditions that must hold before a node is taken down, and after it has returned."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

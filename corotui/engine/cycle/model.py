@@ -1,7 +1,5 @@
 """The plan for one node that goes down and comes back."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 
 

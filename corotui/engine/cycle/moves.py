@@ -1,7 +1,5 @@
 """Chooses the order of the nodes, and derives the interruptions of services from Pacemaker's simulations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What to do for Pacemaker Remote nodes. corotui does not log in to them, so it neither reboots nor tests them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.commands import command

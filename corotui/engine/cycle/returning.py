@@ -1,7 +1,5 @@
 """Waits for a node that has gone down, and starts its stack."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

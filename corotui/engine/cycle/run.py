@@ -1,13 +1,10 @@
 """The connections and waits of a change whose nodes go down and come back: a reboot or a failover test."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import field, replace
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.events import ProgressState, Purpose, ignore_event
@@ -30,8 +27,6 @@ from corotui.monitor.query import query_ring
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import ClusterLock
 from corotui.ssh.shell import Shell
-
-T = TypeVar("T")
 
 _SHORTEST_PAUSE = 0.2
 _LONGEST_PAUSE = 2.0
@@ -164,7 +159,7 @@ class CycleRun:
     def _on_step_done(self, step: str, node: str, began: float) -> None:
         """Hook that is called when a node has completed a step."""
 
-    async def wait(self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
+    async def wait[T](self, what: str, limit: float, work: Coroutine[object, object, T]) -> T:
         """Wait for `work`. The next safe point is the node's return, so only a second Ctrl+C raises HaltedError."""
         return await self.supervisor.waits.wait(what, limit, work, is_patient=True)
 

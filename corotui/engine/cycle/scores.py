@@ -4,8 +4,6 @@ PAF keeps its scores in permanent attributes, and only the primary's monitor upd
 A node that is back before that monitor has missed it still has its old score, whether it replicates or not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.stack.pacemaker.cib import Cib

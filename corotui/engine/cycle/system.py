@@ -1,7 +1,5 @@
 """Reads a node's boot ID, kernel and packages, and reboots the node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.classes import dataclass
@@ -169,7 +167,7 @@ async def request_reboot(shell: Shell) -> None:
     """Start an orderly reboot. Raises CommandError if systemd refuses. Only a new boot ID shows that it happened."""
     try:
         result = await shell.run(_REBOOT, privileged=True, timeout=10)
-    except (NodeUnreachableError, CommandTimeoutError):
+    except NodeUnreachableError, CommandTimeoutError:
         return  # the shutdown can end the connection before the exit code arrives
     if result.exit_code is not None:
         result.expect()

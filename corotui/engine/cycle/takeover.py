@@ -1,7 +1,5 @@
 """Decides whether the other nodes have failed to take over a node's services, while Pacemaker is busy. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from corotui.engine.predict.assumptions import Instance

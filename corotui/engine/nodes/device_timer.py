@@ -4,8 +4,6 @@ Once corosync has loaded a quorum device, it expects the device's votes. Until t
 end quorum. The timer is transient, and ends when the daemon has started or the change has ended.
 """
 
-from __future__ import annotations
-
 from corotui.cluster.commands import command
 
 UNIT = "corotui-qdevice"

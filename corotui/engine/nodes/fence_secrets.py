@@ -4,8 +4,6 @@ A device refers to its script with a parameter such as `password_script`. A new 
 of the CIB switches all nodes at once, and a rollback needs no copy of the previous password.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import shlex

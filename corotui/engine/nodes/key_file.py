@@ -1,7 +1,5 @@
 """Decides whether the configured key file can safely be read or replaced as an authkey. Pure."""
 
-from __future__ import annotations
-
 import posixpath
 import stat
 from pathlib import PurePosixPath

@@ -3,8 +3,6 @@
 The journal stores these dataclasses by field name, so the fields must not be renamed.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

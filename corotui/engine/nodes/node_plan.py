@@ -1,17 +1,12 @@
 """What a change does to the files and daemons of one node."""
 
-from __future__ import annotations
-
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.conf.version import Version, version_or_none
 from corotui.ssh.file_scripts import FileOwner
-
-if TYPE_CHECKING:
-    from corotui.setup.source.upgrade import PackageSwap
+lazy from corotui.setup.source.upgrade import PackageSwap
 
 ABSENT = "-"
 """Placeholder for the sha256 of a file that does not exist."""
@@ -109,7 +104,7 @@ class NodePlan:
     """True if the node has to be checked for DLM lockspaces before corosync stops."""
     start_delay: int = 0
     """The seconds for which SBD delays each start of the cluster services."""
-    packages: PackageSwap | None = None
+    packages: "PackageSwap | None" = None
     """The packages to replace while corosync is stopped, or None."""
 
     @property

@@ -1,7 +1,5 @@
 """Stops, starts, reloads and enables corosync and Pacemaker on one node, and reads the recent corosync log."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 

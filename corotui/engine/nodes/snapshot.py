@@ -1,7 +1,5 @@
 """Takes a snapshot of a node's configuration files, authkey and running daemons."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping
@@ -122,7 +120,7 @@ class NodeSnapshot:
     """The state of one node."""
 
     node: str
-    sums: Mapping[str, str] = field(default_factory=dict)
+    sums: Mapping[str, str] = frozendict()
     """The sha256 (or ABSENT) of corosync.conf, the authkey and their backups, by path."""
     key: KeyFile | None = None
     """The attributes of the authkey file, or None if the file does not exist."""
@@ -143,7 +141,7 @@ class NodeSnapshot:
     pacemaker: PacemakerState = field(default_factory=PacemakerState)
     stack: NodeStack = NO_NODE_STACK
     """The software above corosync."""
-    cmap: Mapping[str, str] = field(default_factory=dict)
+    cmap: Mapping[str, str] = frozendict()
     """The running daemon's cmap.
 
     For corosync 1.4 this is the object database, in which sections with the same name overwrite each other.

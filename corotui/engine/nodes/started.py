@@ -4,8 +4,6 @@ An init script prints "[ OK ]" and starts nothing if `pidof corosync` finds any 
 monitoring tool (init/generic.in, 1.4.2). Debian's script also exits with 0 if /etc/default/corosync has START=no.
 """
 
-from __future__ import annotations
-
 import time
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Reports the actions that Pacemaker runs during a change, and detects a shutdown that cannot continue."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 

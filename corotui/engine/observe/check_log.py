@@ -1,7 +1,5 @@
 """What the checks and probes of the services have seen during a change, and the outages that follow from it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf

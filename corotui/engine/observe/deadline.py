@@ -1,7 +1,5 @@
 """The deadline of a wait for Pacemaker. It follows from the timeouts of the operations that are running."""
 
-from __future__ import annotations
-
 import time
 
 from corotui.cluster.phrasing import FEW_NAMES, format_list

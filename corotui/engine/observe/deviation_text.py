@@ -1,7 +1,5 @@
 """Sentences about the deviations of a change and the outages of services."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Compares the cluster with the assumptions of a running change. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import field, replace
 from enum import StrEnum

@@ -1,9 +1,7 @@
 """The observer of commits that wait for a synchronous standby. To a client, that is an outage. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.engine.observe.outages import MeasuredOutage, OutageCause
@@ -28,7 +26,7 @@ class WriteLog:
 
     waits: tuple[MeasuredOutage, ...] = ()
     blind: tuple[BlindPeriod, ...] = ()
-    seen_at: Mapping[str, float] = field(default_factory=dict)
+    seen_at: Mapping[str, float] = frozendict()
     """The time until which `waits` and `blind` describe each service."""
 
 

@@ -1,7 +1,5 @@
 """Finds the failures, interruptions and fencings that Pacemaker has recorded during a change."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import suppress

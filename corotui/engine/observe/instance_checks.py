@@ -5,8 +5,6 @@ outside Pacemaker, so a bad result is only a hint: Pacemaker is told to probe th
 If an agent does not work outside Pacemaker at all, its instances are probed at intervals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter, defaultdict

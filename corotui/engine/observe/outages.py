@@ -4,10 +4,8 @@ A state alone can be stale or incomplete while a node leaves or joins, and a swi
 operation records in the CIB therefore decide whether a service was interrupted, and when.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 from enum import StrEnum
 
 from corotui.classes import dataclass
@@ -105,7 +103,7 @@ class LastWorking:
     hosts: tuple[str, ...]
     is_down: bool = False
     """True if the service has been down since."""
-    nodes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    nodes: Mapping[str, tuple[str, ...]] = frozendict()
     """The nodes on which each of its resources served clients."""
     records: tuple[str, ...] = ()
     """The keys of the operation records of these instances. Empty if they were not read."""
@@ -121,7 +119,7 @@ class LastWorking:
 class Availability:
     """What the journal stores about the services, so that another process can continue the observation."""
 
-    services: Mapping[str, LastWorking] = field(default_factory=dict)
+    services: Mapping[str, LastWorking] = frozendict()
     ended: tuple[MeasuredOutage, ...] = ()
     unobserved: tuple[UnobservedPeriod, ...] = ()
 
@@ -148,7 +146,7 @@ class Circumstances:
     """The nodes that the change has taken down. In maintenance mode, they may still run their services."""
     detached: Collection[str] = ()
     """The lost nodes that still run their services, which a restarted Pacemaker does not know."""
-    lost: Mapping[str, float] = field(default_factory=dict)
+    lost: Mapping[str, float] = frozendict()
     """The time at which each failed node was first missed."""
     suspected_at: Callable[[str], Iterable[float]] = lambda _: ()
     """Returns the times at which corotui's own checks of a resource failed."""

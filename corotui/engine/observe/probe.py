@@ -1,7 +1,5 @@
 """Measures an outage as a client on this machine sees it."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

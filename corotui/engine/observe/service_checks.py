@@ -8,8 +8,6 @@
 Nothing runs for a service that Pacemaker has stopped. The supervisor compares such an outage with the plan.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The checks and probes of cluster.toml that a change may run, and one run of each."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.model import ClientProbe

@@ -1,7 +1,5 @@
 """Queries Pacemaker during a rollout, and waits until it has finished its probes and actions."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable

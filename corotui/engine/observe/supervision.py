@@ -4,8 +4,6 @@ The supervisor only observes. The steps call `check` before they take a node dow
 step. `halting.py` reacts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
@@ -458,7 +456,7 @@ class Supervisor:
         try:
             async with asyncio.timeout(_DEAD_AFTER):
                 await shell.run("true", purpose=Purpose.POLL)
-        except (CorotuiError, TimeoutError):
+        except CorotuiError, TimeoutError:
             shell.abandon()
             self.record([Deviation(DeviationKind.NODE_UNREACHABLE, nodes=(name,))])
         else:

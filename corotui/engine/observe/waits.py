@@ -1,19 +1,14 @@
 """Reports what a change is waiting for, and ends the wait if the operator interrupts the change."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
 from collections.abc import Awaitable, Coroutine
 from dataclasses import replace
-from typing import TypeVar
 
 from corotui.cluster.events import EventSink, Waiting
 from corotui.errors import WorkError
 from corotui.ssh.fanout import StopRequest
-
-T = TypeVar("T")
 
 GRACE = 8.0
 """Seconds for which each wait continues after Ctrl+C. That is usually enough to bring a node back."""
@@ -64,7 +59,7 @@ class Waits:
             return False
         return bool(self.abandoned) or len(times) > 1 or time.monotonic() >= max(began, times[0]) + grace
 
-    async def wait(
+    async def wait[T](
         self,
         what: str,
         limit: float,
@@ -98,7 +93,7 @@ class Waits:
             self._report(self._active[-1] if self._active else Waiting())
 
 
-async def cancel(*tasks: asyncio.Future[T]) -> None:
+async def cancel[T](*tasks: asyncio.Future[T]) -> None:
     """Cancel tasks and wait until they have ended. Their results and errors are discarded."""
     for task in tasks:
         task.cancel()

@@ -1,7 +1,5 @@
 """Reads Pacemaker's state during a change, without waiting for a node that has just died."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Queries each primary during a change, to time the writes that hang."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ Pacemaker probe, because that clears fail counts and can start a resource. `coro
 approval.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Mapping, Sequence

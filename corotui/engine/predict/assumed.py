@@ -1,7 +1,5 @@
 """Derives what a plan assumes about the cluster from the state that the plan was made for. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

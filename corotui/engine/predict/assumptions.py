@@ -1,9 +1,6 @@
 """The state of the cluster that a plan relies on, and that its supervision compares the cluster with."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.status import Pacemaker
@@ -22,9 +19,9 @@ class Assumptions:
     keeps_quorum: bool = False
     pacemaker: Pacemaker | None = None
     """Pacemaker's state when the plan was made, or None if Pacemaker was stopped or its state was unknown."""
-    pacemaker_names: Mapping[str, str] = field(default_factory=dict)
+    pacemaker_names: Mapping[str, str] = frozendict()
     """Pacemaker's name for each node that was online in Pacemaker, by corotui's name."""
-    fail_counts: Mapping[Instance, int] = field(default_factory=dict)
+    fail_counts: Mapping[Instance, int] = frozendict()
     """The instances that had failed before, with their fail counts."""
     expected_failures: frozenset[Instance] = frozenset()
     """The instances whose failure the plan has announced."""
@@ -36,7 +33,7 @@ class Assumptions:
     """False if resources may also move in ways that the plan could not predict."""
     resets: frozenset[str] = frozenset()
     """The nodes that the plan expects to be reset or fenced, by corotui's name."""
-    stopped_names: Mapping[str, str] = field(default_factory=dict)
+    stopped_names: Mapping[str, str] = frozendict()
     """Like `pacemaker_names`, for the other nodes of the CIB."""
     databases: tuple[Database, ...] = ()
     """The databases whose files decide whether Pacemaker can start on a node."""

@@ -1,7 +1,5 @@
 """Decides whether a change of the primary loses data, and where the operator's readiness commands must pass. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

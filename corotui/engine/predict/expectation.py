@@ -1,7 +1,5 @@
 """The state in which a plan expects to leave Pacemaker's resources, and its comparison with the actual state. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The impact of a change: what it does to quorum, nodes and resources, how long it takes, and how it is rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import field, replace
 from enum import StrEnum

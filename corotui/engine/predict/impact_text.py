@@ -1,7 +1,5 @@
 """Renders an impact as text for operators."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity

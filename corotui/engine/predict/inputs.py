@@ -1,7 +1,5 @@
 """The inputs of a plan, values derived from them, and the choice between reload and restart. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps a simulation from starting an instance whose agent will refuse that, because its lock file exists."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping

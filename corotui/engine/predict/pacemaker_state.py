@@ -1,7 +1,5 @@
 """Reads the state of Pacemaker that a plan is based on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from corotui.engine.approve.refusal import Refusal

@@ -1,7 +1,5 @@
 """Refuses a change that depends on fence devices whose power queries fail. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.finding import Severity
 from corotui.engine.approve.refusal import Refusal
 from corotui.stack.power.findings import power_findings

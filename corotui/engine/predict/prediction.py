@@ -3,8 +3,6 @@
 A change that does not stop or start Pacemaker and does not affect its quorum needs no query.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

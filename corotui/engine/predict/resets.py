@@ -1,10 +1,8 @@
 """Adds to an impact how Pacemaker, SBD, DLM and Proxmox HA would react to the change. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.model import Node
@@ -63,7 +61,7 @@ class ChangeContext:
     """The members of the quorate partition according to the snapshots, for a plan that has no `ring`."""
     changes_settings: bool = False
     """True if the change reloads corosync or edits Pacemaker's settings, even if its impact does not show that."""
-    ready_commands: Mapping[str, str] = field(default_factory=dict)
+    ready_commands: Mapping[str, str] = frozendict()
     forgotten_ids: tuple[int, ...] = ()
     """The IDs of the dead nodes that the change deletes from Pacemaker."""
     join_in_standby: tuple[str, ...] = ()

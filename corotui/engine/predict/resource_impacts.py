@@ -1,7 +1,5 @@
 """Predicts what happens to the resources of a node on which Pacemaker stops. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from corotui.engine.nodes.service import PacemakerState

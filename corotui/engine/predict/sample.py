@@ -1,9 +1,7 @@
 """The state that was read from Pacemaker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.engine.predict.assumptions import Instance
@@ -19,7 +17,7 @@ class Sample:
 
     state: Pacemaker
     cib: CibCopy
-    pacemaker_names: Mapping[str, str] = field(default_factory=dict)
+    pacemaker_names: Mapping[str, str] = frozendict()
     """Pacemaker's name for each node in cluster.toml. Only the sample that a plan is based on has them."""
 
     async def with_replication(self, shells: Shells, names: Mapping[str, str]) -> Sample:

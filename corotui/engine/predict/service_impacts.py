@@ -1,7 +1,5 @@
 """Derives what a change does to each service from Pacemaker's simulations of its stages. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The impact of a change that stops no daemon: a reload of corosync, or a change of Pacemaker's settings. Pure."""
 
-from __future__ import annotations
-
 from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.prediction import Predictor
 from corotui.engine.predict.resets import ChangeContext, with_resets

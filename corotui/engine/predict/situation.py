@@ -1,7 +1,5 @@
 """Collects the state of a running cluster for plans that do not change corosync.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

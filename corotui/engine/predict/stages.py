@@ -1,7 +1,5 @@
 """Divides a change into the stages that Pacemaker reacts to. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from corotui.classes import dataclass

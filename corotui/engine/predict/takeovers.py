@@ -1,7 +1,5 @@
 """What a simulated change of the primary depends on, beyond what Pacemaker's scheduler knows. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from corotui.cluster.finding import Severity

@@ -1,7 +1,5 @@
 """Finds the nodes and queries without which the impact of a change cannot be predicted. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list

@@ -1,7 +1,5 @@
 """Applies `predict_quorum` to the votes in corosync.conf and in the running daemons. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

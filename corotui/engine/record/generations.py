@@ -1,7 +1,5 @@
 """Stores every corosync.conf that was rolled out from a directory, as numbered files with mode 0600."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -19,6 +17,7 @@ from corotui.directory.files import make_folder, read_file, write_atomic
 from corotui.engine.record.journal import Journal
 from corotui.errors import CorotuiError, UsageError
 from corotui.ssh.file_scripts import sha256_of
+lazy from corotui.conf.edit import remove_option
 
 
 class GenerationNote(StrEnum):
@@ -190,8 +189,6 @@ def describe_no_earlier_conf(directory: Directory) -> str:
 
 def _without_version(conf: bytes) -> bytes:
     """Return corosync.conf without config_version, because a rollout increases that value automatically."""
-    from corotui.conf.edit import remove_option  # it loads all checks, which `status` does not need
-
     return remove_option(parse(conf), _VERSION).document.data
 
 
@@ -224,4 +221,4 @@ def describe_difference(difference: ConfDiff) -> str:
 
 def describe_changes(confs: Sequence[bytes]) -> tuple[str, ...]:
     """Return a summary of how each corosync.conf differs from its predecessor, oldest first."""
-    return tuple(map(describe_change, (None, *confs), confs))
+    return tuple(map(describe_change, (None, *confs), confs, strict=False))

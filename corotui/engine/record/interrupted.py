@@ -1,7 +1,5 @@
 """Chooses the change that `recover` works on, and reads its record from the journal or from the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The journal of changes in state.db. Each step is recorded before and after it runs, to detect interruptions."""
 
-from __future__ import annotations
-
 import json
 import os
 import time
@@ -347,7 +345,7 @@ def _plan_from_text(text: str) -> Mapping[str, Any]:  # Any: JSON
     try:
         plan = json.loads(text)
         return plan if plan.pop("format", PLAN_FORMAT) == PLAN_FORMAT else {}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return {}
 
 

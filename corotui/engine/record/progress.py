@@ -1,7 +1,5 @@
 """The saved progress of a change on the nodes, from which another directory can take it over."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib
@@ -45,7 +43,7 @@ class SavedProgress:
             text = reader.decompress(base64.b64decode(word), _MAX_UNPACKED).decode()
             progress = decode(cls, load_untrusted(text))
             raise_if_unbounded(encode(progress))
-        except (ValueError, zlib.error):
+        except ValueError, zlib.error:
             return None
         return progress if reader.eof else None
 

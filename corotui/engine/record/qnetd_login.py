@@ -1,7 +1,5 @@
 """Reads from the journal how corotui has logged in to a qnetd host."""
 
-from __future__ import annotations
-
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.model import Ssh
 from corotui.directory.directory import Directory

@@ -1,7 +1,5 @@
 """Keeps the nodes' record of unfinished changes equal to the journal, while the locks are held."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

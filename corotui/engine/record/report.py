@@ -1,7 +1,5 @@
 """The contents of a report, independent of the kind of change and of the file format. Pure."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence

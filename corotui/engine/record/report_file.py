@@ -1,7 +1,5 @@
 """Writes a report as HTML, Markdown or JSON. No text in it can become markup."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Journals and reports the steps of a change."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """A change that another directory has begun, as this directory takes it over or abandons it. Pure."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds the changes that are running or waiting for `corotui recover`, in the journal and on the nodes. Read-only."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -4,11 +4,8 @@ The directory's nodelist can differ from that of the nodes for two reasons: a lo
 change on the nodes. The `Baseline` tells them apart. Only `read_baseline` does I/O.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
@@ -22,8 +19,6 @@ CHANGED_ON_NODES = "changed-on-nodes"
 """The code of the finding, and of the refusal of a plan that would revert the change."""
 _CONSEQUENCES = frozenset({SURPLUS_MEMBER, VOTES_DIFFER})
 """The codes of the findings that compare the membership and the votes with the cluster directory."""
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +149,7 @@ def find_outside_changes(on_nodes: Nodelist | None, baseline: Baseline) -> Outsi
     return OutsideChanges(tuple(added), tuple(filter(synced.has, only_local)))
 
 
-def prevailing(values: Mapping[str, _T], members: Collection[str]) -> _T | None:
+def prevailing[T](values: Mapping[str, T], members: Collection[str]) -> T | None:
     """Return the value that most members have, or None in a tie. If no member has a value, all nodes count."""
     counts = Counter([value for name, value in values.items() if name in members] or values.values()).most_common(2)
     is_tie = len(counts) == 2 and counts[0][1] == counts[1][1]

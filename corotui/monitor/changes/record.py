@@ -4,8 +4,6 @@ Whoever holds the node locks writes the record (ssh/lock.py). A node that was do
 stays on the nodes when it has become empty, and the highest revision counts. Its content is untrusted input.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """A change of corotui that is running or was interrupted, and what it means for the findings. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field, replace
 from typing import Final

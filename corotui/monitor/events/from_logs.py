@@ -1,7 +1,5 @@
 """Merges the events from the nodes' logs with those that monitoring has seen. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from operator import attrgetter

@@ -3,8 +3,6 @@
 `read_hooks` reads the hooks file. `hooked` calls the hooks in the background, so they never delay monitoring.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Event kinds and their typed fields. The values and field names are stored and appear in JSON output."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

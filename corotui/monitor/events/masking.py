@@ -1,7 +1,5 @@
 """The form in which an event is stored in the history and sent to hooks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

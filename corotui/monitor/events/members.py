@@ -5,8 +5,6 @@ has three: the remaining nodes without the restarted one, the new daemon alone, 
 one membership, and only moves forward. A new daemon that is still alone is never mistaken for a partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ Hook patterns and scripts match these sentences, so they remain in the JSON keys
 cluster/phrasing.py cannot alter a sentence. People read the sentences of text.py.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final

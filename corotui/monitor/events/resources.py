@@ -1,7 +1,5 @@
 """Events for changes of Pacemaker's resources and modes. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from math import inf

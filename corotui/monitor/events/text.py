@@ -1,7 +1,5 @@
 """Human-readable event descriptions. This wording may change; the frozen wording is in released_text.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from corotui.cluster.limits import MAX_LISTED

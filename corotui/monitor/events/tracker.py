@@ -4,8 +4,6 @@
 lost link, only the membership change is reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from math import inf

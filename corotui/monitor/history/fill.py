@@ -1,7 +1,5 @@
 """Reconstruct the events of a monitoring gap from the nodes' journals."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import time
@@ -95,7 +93,7 @@ async def fill_last_gap(
                 journals = await fetch_journals(shells, _last_seen(before, gap.began))
                 return await asyncio.to_thread(_fill, directory, gap, before, journals, expected) if journals else ()
             await asyncio.sleep(1.0)
-    except (CorotuiError, sqlite3.Error):
+    except CorotuiError, sqlite3.Error:
         pass  # `recording` reports why the history cannot be written
     return ()
 

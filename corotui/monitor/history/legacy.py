@@ -4,8 +4,6 @@ This is the only module that parses corotui's own text. It reads the frozen sent
 when stored data is loaded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The tables of history.db that hold a `RingPast`."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Write the cluster states and events from monitoring to the history, in a background thread."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sqlite3

@@ -4,8 +4,6 @@ Each line updates its node's view, as a live report would. The resulting states 
 watch, so the events are the same, and a change that several nodes log is reported once.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

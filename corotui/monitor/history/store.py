@@ -5,8 +5,6 @@ for three reasons: losing its last second is acceptable, so writes need no fsync
 and corruption of the history does not affect the rollout journal.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sqlite3
@@ -17,7 +15,7 @@ from contextlib import suppress
 from dataclasses import asdict, replace
 from itertools import pairwise
 from math import inf
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
@@ -40,7 +38,6 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
 from corotui.monitor.stability.model import Period, RingPast, RingReading
 
-_T = TypeVar("_T")
 _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
 """The fields of ExpectedRing that are needed to evaluate a stored state."""
 _NODE_METRICS = ("retransmits", "token_losses")
@@ -551,13 +548,13 @@ def stored_readings(directory: Directory, period: Period) -> list[RingReading]:
     return _read_or(directory, lambda history: history.readings(period), [])
 
 
-def _read_or(directory: Directory, read: Callable[[HistoryReader], _T], default: _T) -> _T:
+def _read_or[T](directory: Directory, read: Callable[[HistoryReader], T], default: T) -> T:
     if not directory.history_db.exists():
         return default
     try:
         with read_history(directory) as history:
             return read(history)
-    except (CorotuiError, sqlite3.Error):
+    except CorotuiError, sqlite3.Error:
         return default  # `recording` reports what is wrong with the file
 
 

@@ -1,7 +1,5 @@
 """Says whether a problem affects clients. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list

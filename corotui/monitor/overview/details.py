@@ -1,7 +1,5 @@
 """Selects what the details of one service or node show."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Tells a failover while it happens: what was lost, what Pacemaker is waiting for, and what comes next. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.phrasing import format_count, format_list, format_span

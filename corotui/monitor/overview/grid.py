@@ -1,11 +1,8 @@
 """The grid of the overview: a row for each service, with a cell for each node on which there is something to show."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 from corotui.classes import dataclass
 from corotui.monitor.model import Ring
@@ -19,10 +16,8 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import DownDoubt, PacemakerService, ServiceState, resource_state
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker
 from corotui.stack.pacemaker.values import is_true
-
-if TYPE_CHECKING:  # these imports would slow down the console's startup
-    from corotui.monitor.proxmox.ha import HaGuest, HaStatus
-    from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
+lazy from corotui.monitor.proxmox.ha import HaGuest, HaStatus
+lazy from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 
 
 class InstanceState(StrEnum):
@@ -87,7 +82,7 @@ class GridRow:
     name: str
     kind: RowKind
     state: ServiceState
-    cells: Mapping[str, GridCell] = field(default_factory=dict)
+    cells: Mapping[str, GridCell] = frozendict()
     """The cells by `OverviewNode.name`. A node on which the resource is simply not running has none."""
     parts: tuple[GridRow, ...] = ()
     """The resources of the service that this row does not show itself."""
@@ -95,12 +90,12 @@ class GridRow:
     """The standbys that could take over, best first. Empty if no node could. None if neither is known."""
     is_managed: bool = True
     failures: tuple[Failure, ...] = ()
-    blocked_actions: tuple[PlannedAction, ...] = ()
+    blocked_actions: "tuple[PlannedAction, ...]" = ()
     blocked_shutdowns: tuple[str, ...] = ()
     """The nodes that cannot shut down, because a resource of the service cannot stop."""
     resource: str = ""
     """The resource whose cells the row has, or "" if it combines those of its parts."""
-    leftovers: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    leftovers: Mapping[str, tuple[str, ...]] = frozendict()
     """The constraints that move and ban commands have left, by the resource, group or clone that they restrict."""
     check: CheckOutcome | None = None
     """The outcome of the service's check; None if it has none, or is not started."""

@@ -1,7 +1,5 @@
 """The overview as one value: its nodes, its services, and its troubles, worst first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass

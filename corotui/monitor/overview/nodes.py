@@ -1,7 +1,5 @@
 """The nodes of the overview: one condition for each, from corosync's and Pacemaker's views together."""
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import StrEnum
 

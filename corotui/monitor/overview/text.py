@@ -1,7 +1,5 @@
 """Describes the health of a cluster and each of its troubles in a few words."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.monitor.health import HealthKind, HealthState, cluster_health
 from corotui.monitor.model import NodeView, Ring

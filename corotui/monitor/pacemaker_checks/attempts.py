@@ -7,8 +7,6 @@ The CIB has only the last failure. The log also shows the earlier attempts, and 
 - A probe ends the fault. It follows a cleanup, with which the operator says that the cause is repaired.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

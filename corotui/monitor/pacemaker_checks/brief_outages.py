@@ -4,8 +4,6 @@ The doctor's code names the reason of an outage, and every outage is an error. P
 which name the state of a resource, and on its severities, from which the health follows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

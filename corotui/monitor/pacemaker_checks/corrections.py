@@ -1,7 +1,5 @@
 """Tells the operator what to correct after a failure or, if that is unknown, what to run on which node. Pure."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Sequence
@@ -30,6 +28,7 @@ from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
 from corotui.stack.pacemaker.scheduler_output import LooseColocation
 from corotui.stack.pacemaker.values import PROBE
+lazy from corotui.stack.messages.clues import understand
 
 _MAX_QUOTE = 120  # characters
 _CONTEXT = 10  # seconds
@@ -131,8 +130,6 @@ def _system_error_step(messages: Sequence[str], node: str) -> str:
     if denied := named_paths([text for text in messages if os.strerror(errno.EACCES) in text]):
         owners = command("namei", "-l", denied[0])
         return f"Give the service access to {denied[0]}. `{owners}` on {node} shows the owners and modes."
-    from corotui.stack.messages.clues import understand  # `status` starts sooner without it
-
     for text in messages[:2]:
         reading = understand("", text, node)
         if (

@@ -1,7 +1,5 @@
 """The steps for the symptoms of an address that an operator has disabled."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

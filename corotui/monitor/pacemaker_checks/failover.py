@@ -1,7 +1,5 @@
 """Finds the nodes to which a running resource cannot fail over. Pure."""
 
-from __future__ import annotations
-
 from corotui.monitor.pacemaker_checks.obstacles import (
     DELIBERATE,
     Obstacle,

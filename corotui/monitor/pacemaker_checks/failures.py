@@ -1,7 +1,5 @@
 """Finds the reason for a failed action in the exit reason, the agent's output and the logs. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 
@@ -16,6 +14,8 @@ from corotui.stack.pacemaker.agent_results import RESULT_NAMES
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
 from corotui.stack.pacemaker.values import PROBE
+lazy from corotui.stack.logs.failure_logs import resource_errors, since_last_replication
+lazy from corotui.stack.logs.last_errors import gives_reason
 
 _MAX_REASON = 200  # characters
 _UNINFORMATIVE = regex(
@@ -93,7 +93,6 @@ def first_error(view: PacemakerView, resource: Resource, node: str) -> Quote | N
     first = _quotes_in(view, resource, view.first_log(resource.name, node))[:1]
     if not first or node in resource.unfit_on:
         return None
-    from corotui.stack.logs.last_errors import gives_reason  # see `errors_in`
 
     def is_telling(text: str) -> bool:
         return gives_reason(text) or bool(suspected_parameters(view, resource, text))
@@ -133,9 +132,6 @@ def errors_in(lines: Sequence[str], *, is_unit: bool, is_standby: bool = False) 
     """Return what `resource_errors` returns. A standby has overcome the errors before it last began to replicate."""
     if not lines:
         return []
-    # `status` reads no log of a resource, and starts sooner without the parsers.
-    from corotui.stack.logs.failure_logs import resource_errors, since_last_replication
-
     return resource_errors(since_last_replication(lines) if is_standby else lines, is_unit=is_unit)
 
 

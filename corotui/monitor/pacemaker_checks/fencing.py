@@ -1,7 +1,5 @@
 """Checks for fencing: why a lost node is not fenced, and whether the next lost node could be."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Runs the checks of Pacemaker on what was read, and states their results as `status` does."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Checks for the instances of a working service: which are missing or unfit, and why."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -20,6 +18,7 @@ from corotui.stack.pacemaker.commands import hold_remedy
 from corotui.stack.pacemaker.replica import Rating, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker
+lazy from corotui.stack.replication.stored import databases_of
 
 _INSTANCES = {
     HealthKind.STANDBY_UNFIT: (STANDBY_UNFIT, "{name} has an unfit {noun} on {nodes}"),
@@ -73,8 +72,6 @@ def _replication_finding(view: PacemakerView, resource: Resource, node: str) -> 
     repairs = _MEMBER_REPAIRS if resource.has_members else _REPAIRS
     remedy = Remedy(f"repair the replication to {node}", manual=repairs[replica.state])
     first: tuple[Remedy, ...] = ()
-    from corotui.stack.replication.stored import databases_of  # a healthy cluster never needs it
-
     is_postgresql = any(database.resource == resource.name for database in databases_of(view.cib))
     if replica.state is ReplicaState.DIVERGED and is_postgresql and node not in resource.promoted:
         why += " It may have writes that exist nowhere else. Once it is stopped, the doctor prints its repair."

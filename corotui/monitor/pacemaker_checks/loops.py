@@ -4,8 +4,6 @@ Such a resource is stopped, starting, running and failed in turn. The loop is th
 checks report it with one sentence and one step.
 """
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_clock
 from corotui.monitor.pacemaker_checks.attempts import LONGEST_PAUSE, MONITOR, RETRIED_TASKS

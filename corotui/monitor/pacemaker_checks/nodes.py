@@ -1,7 +1,5 @@
 """Checks for Pacemaker's daemons, its settings and its nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Renders obstacles as clauses, evidence and remedies. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

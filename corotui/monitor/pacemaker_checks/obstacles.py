@@ -1,7 +1,5 @@
 """Determines what keeps a resource from running, or from being promoted, on one node. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field
 from enum import IntEnum, auto

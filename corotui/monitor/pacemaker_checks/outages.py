@@ -1,7 +1,5 @@
 """Checks for Pacemaker's resources: why a service is down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field, replace
 

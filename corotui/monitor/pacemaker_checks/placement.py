@@ -1,7 +1,5 @@
 """Checks that a started resource is where and how its configuration intends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import REPORTED, SEEN
@@ -17,6 +15,7 @@ from corotui.stack.logs.quotes import KERNEL_LOG
 from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import PacemakerNode
+lazy from corotui.stack.logs.last_errors import message_of
 
 _WRONG_NODE = "Clients that use this address do not reach the primary."
 
@@ -29,8 +28,6 @@ def read_only_findings(view: PacemakerView) -> Iterator[Finding]:
         }
         if not logs:
             continue
-        from corotui.stack.logs.last_errors import message_of  # `status` starts sooner without the parsers
-
         directory = view.config(resource).parameters.get("directory", "")
         evidence = []
         remedies = []

@@ -1,7 +1,5 @@
 """Follows the dependencies of a stopped or unpromoted resource to the resource that has the actual problem. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks for the resources that Pacemaker shows as running: why they are unprotected."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED, SEEN, inferred

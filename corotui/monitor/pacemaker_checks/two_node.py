@@ -1,7 +1,5 @@
 """Notes what two_node lacks to resolve a network split: fencing, or a delay that lets one node win. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import SEEN

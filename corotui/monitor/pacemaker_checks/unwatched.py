@@ -1,7 +1,5 @@
 """Finds the resources whose death Pacemaker would not notice. Pure."""
 
-from __future__ import annotations
-
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import systemd_unit
 from corotui.stack.pacemaker.services import is_connection

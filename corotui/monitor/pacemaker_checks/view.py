@@ -1,7 +1,5 @@
 """Combines all evidence about Pacemaker, and answers simple questions about it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from functools import cached_property

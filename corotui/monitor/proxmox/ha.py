@@ -1,7 +1,5 @@
 """The guests that Proxmox VE's HA manager runs, read from its status file."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import field

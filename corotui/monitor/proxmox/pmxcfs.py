@@ -1,7 +1,5 @@
 """Findings about pmxcfs, the Proxmox VE cluster file system at /etc/pve, from the views of all nodes. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Query and check the quorum device on the nodes: corosync-qdevice, its service and its certificates."""
 
-from __future__ import annotations
-
 import re
 import time
 from calendar import timegm
@@ -353,7 +351,7 @@ def parse_certificate(text: str) -> Certificate | None:
 def _time(text: str) -> float | None:
     try:
         return float(timegm(time.strptime(text, _TIME)))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 
@@ -668,5 +666,5 @@ def day(seconds: float) -> str:
     """Return the UTC date in ISO 8601 format."""
     try:
         return time.strftime("%Y-%m-%d", time.gmtime(seconds))
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return "?"

@@ -1,7 +1,5 @@
 """Query the host of corosync-qnetd: its service, log, certificate database, sockets, firewalls and clients."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import field, replace

@@ -5,8 +5,6 @@ starts a TLS 1.2 handshake, in which qnetd sends its certificate chain unencrypt
 register with qnetd, so it cannot affect a vote.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Proposes a check for a service. The manual's page "checks" has the same examples. Pure."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.conf.host import parse_address
 from corotui.stack.pacemaker.agents import traits_of

@@ -1,7 +1,5 @@
 """The result of a service's check: the operator's own request, which shows whether a started service serves."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import field
 from enum import StrEnum

@@ -4,8 +4,6 @@ The operator's machine often has neither a route to the service nor its client. 
 both, and its local logins need no password.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -4,8 +4,6 @@ A check runs on the node that provides its service, only while Pacemaker reports
 after the user has approved it. `cluster_health` derives the verdict from the results.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence

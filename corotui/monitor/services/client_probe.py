@@ -1,7 +1,5 @@
 """Uses a service once from this machine, as a client would."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

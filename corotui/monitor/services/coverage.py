@@ -1,7 +1,5 @@
 """Says which services a real request has tested. "Started" is only Pacemaker's word. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list

@@ -5,8 +5,6 @@ them. So the check stops before the third packet of the handshake: without TCP_Q
 to 200 ms (tcp(7)), and a linger time of 0 then resets the connection. HAProxy checks ports in the same way.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -4,8 +4,6 @@ This machine may be the only one that cannot reach a service. So a failure count
 `probe_health` says otherwise.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Container, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Queries what the overview shows besides Pacemaker's status: replicas, blocked actions, errors and HA guests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 One node is queried whenever any node logs that Pacemaker is working, and otherwise at long intervals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reads what a machine was doing during a stall: its jobs, a gap in its journal, and sysstat's figures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

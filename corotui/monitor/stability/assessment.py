@@ -1,7 +1,5 @@
 """Derives the stability of the ring from the nodes' logs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping

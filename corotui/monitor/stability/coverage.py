@@ -1,7 +1,5 @@
 """Decides for which periods a node's log is complete. A silent log is not a calm ring. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Marks the failures of links for which the doctor has found a setting as the cause. Pure."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Turns the log events of all nodes into disturbances, so that each appears once. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

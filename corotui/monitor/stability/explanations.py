@@ -5,8 +5,6 @@ the disturbance only if it was in progress then, on one of its nodes. So a fenci
 and never the loss that has led to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Judges each link over a period, so that one sample does not decide. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Derives what happened, without any blame: memberships, times without quorum, and paths that were down. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

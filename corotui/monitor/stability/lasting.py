@@ -1,7 +1,5 @@
 """Decides whether an earlier observation is still about the present fault of its nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.extent import Extent, belongs_to, moment

@@ -1,22 +1,18 @@
 """The log events of all nodes on one clock, with what is known about the ring's configuration. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 from math import inf
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.monitor.stability.model import USUAL_TIMEOUT, TokenTimers
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
-
-if TYPE_CHECKING:
-    from corotui.monitor.model import LinkEnds
+lazy from corotui.monitor.model import LinkEnds
 
 EXPLAINING_KINDS: Final = (
     *(LogKind.FENCE_REQUESTED, LogKind.FENCE_DEVICE_RESULT, LogKind.FENCE_RESULT),
@@ -34,7 +30,7 @@ class RingSetup:
     names: Mapping[int, str]
     timers: TokenTimers = field(default_factory=TokenTimers)
     links: frozenset[int] = frozenset({0})
-    down: frozenset[LinkEnds] = frozenset()
+    down: "frozenset[LinkEnds]" = frozenset()
     """The paths that are down now."""
 
 

@@ -1,12 +1,9 @@
 """Finds what affects the whole cluster: losses of quorum, total outages, and a ring that keeps re-forming. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.monitor.stability.lines import RingLines
@@ -20,9 +17,7 @@ from corotui.monitor.stability.model import (
     united,
 )
 from corotui.stack.logs.kinds import LogKind
-
-if TYPE_CHECKING:
-    from corotui.monitor.stability.coverage import Restart
+lazy from corotui.monitor.stability.coverage import Restart
 
 _SAME_CHANGE = 1.0  # seconds from a new membership until its quorum is logged
 _SERIES_GAP = 60.0  # seconds between two memberships of one series

@@ -1,7 +1,5 @@
 """Merges two versions of the past, such as the history and a new read of the logs. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The types of the ring's stability. Times are Unix seconds by this machine's clock. The values appear in JSON."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import field
@@ -238,7 +236,7 @@ class RingReading:
     """In seconds."""
     latency: int | None = None
     """knet's average round-trip time on the slowest path, in microseconds."""
-    loads: Mapping[str, NodeLoad] = field(default_factory=dict)
+    loads: Mapping[str, NodeLoad] = frozendict()
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,7 +265,7 @@ class RingPast:
     """What is known about a period. All sequences are in the order of time."""
 
     disturbances: tuple[Disturbance, ...] = ()
-    observed: Mapping[str, tuple[Period, ...]] = field(default_factory=dict)
+    observed: Mapping[str, tuple[Period, ...]] = frozendict()
     """For each node, when corosync ran there and its log would have shown a disturbance."""
     readings: tuple[RingReading, ...] = ()
     services: tuple[ServiceTransition, ...] = ()
@@ -317,8 +315,8 @@ class Stability:
     """The links that have failed repeatedly, the most frequent first."""
     past: RingPast = field(default_factory=RingPast, compare=False, repr=False, metadata=TRANSIENT)
     """All that was read or watched, which may be more than the hour."""
-    booted_at: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
-    clocks_ahead: Mapping[str, float] = field(default_factory=dict, compare=False, metadata=TRANSIENT)
+    booted_at: Mapping[str, float] = field(default=frozendict(), compare=False, metadata=TRANSIENT)
+    clocks_ahead: Mapping[str, float] = field(default=frozendict(), compare=False, metadata=TRANSIENT)
     """The seconds by which each node's clock is ahead of this machine's."""
     logs_links: bool = field(default=True, metadata=TRANSIENT)
     """False if no node logs the failures of its links."""

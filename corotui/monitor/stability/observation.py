@@ -1,7 +1,5 @@
 """What a machine was doing at some moment. An observation is not a cause."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from enum import StrEnum
@@ -40,7 +38,7 @@ class Observation:
     """How long the job had been running, the length of the gap, or the interval of the samples."""
     lines: tuple[str, ...] = ()
     """The last lines before the gap."""
-    figures: Mapping[str, float] = field(default_factory=dict, hash=False)
+    figures: Mapping[str, float] = field(default=frozendict(), hash=False)
     """The highest values, by the keys of `FIGURES`."""
 
     @property

@@ -1,10 +1,8 @@
 """Collects what only monitoring can see: sampled waits, latency, the nodes' load and the services' states. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import astuple
-from typing import Final, TypeVar
+from typing import Final
 
 from corotui.monitor.model import Ring, responding_views
 from corotui.monitor.services.check_result import shown_state
@@ -14,10 +12,9 @@ from corotui.stack.pacemaker.services import ServiceState
 READING_INTERVAL: Final = 10.0
 _MAX_READINGS = 720  # two hours; the history has the older ones
 _MAX_CHANGES = 5_000
-_N = TypeVar("_N", int, float)
 
 
-def highest(values: Iterable[_N | None]) -> _N | None:
+def highest[N: (int, float)](values: Iterable[N | None]) -> N | None:
     """Return the highest of the values that are known."""
     return max((value for value in values if value is not None), default=None)
 

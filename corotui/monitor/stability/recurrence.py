@@ -3,8 +3,6 @@
 All views use this rule for all loops: of a resource, a daemon or a link.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Reads one node's lines about corosync and fencings. The time does not depend on the size of the journal."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """What the running daemons report about their timers and links. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.text import parse_int
 from corotui.monitor.links import link_states, running_timer
 from corotui.monitor.model import NodeView, Ring

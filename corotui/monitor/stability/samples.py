@@ -1,7 +1,5 @@
 """Fills the record from the monitor's samples, where a node's log is missing or incomplete. Pure."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the node or link behind a wait for the token. Less evidence gives a vaguer answer. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Describes the stability of the ring and its disturbances. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Divides the past into the cells of a timeline, with lanes for the nodes, links, quorum and services. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence

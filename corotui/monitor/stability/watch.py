@@ -1,7 +1,5 @@
 """Keeps the stability up to date while the cluster is monitored. A calm cluster is rarely queried."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ Direct evidence about single pairs (kernel errors, ICMP errors, firewall rules) 
 inferred from the packet counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum

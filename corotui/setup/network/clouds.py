@@ -1,7 +1,5 @@
 """Findings about the limitations of cloud networks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Linux answers ARP for all its addresses on every interface (`arp_ignore` in the 
 cables pass the probe, but a node then sends on one interface and receives on the other, and each link needs both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """Findings about the nodes' networks that can be detected before corosync runs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from corotui.cluster.basis import SEEN

@@ -1,7 +1,5 @@
 """Candidate links and their endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from enum import StrEnum

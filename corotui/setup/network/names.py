@@ -1,7 +1,5 @@
 """Check how the host names in corosync.conf resolve on each node, and build remedies that correct /etc/hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Finds node names that make corosync 3 take another node's entry in the nodelist for its own."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN

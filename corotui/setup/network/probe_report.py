@@ -1,7 +1,5 @@
 """Turn probe results into findings, each with its impact on the cluster, evidence and remedies."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Propose cluster links: group the nodes' addresses by network, evaluate each network and rank the results."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

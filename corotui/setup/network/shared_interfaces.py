@@ -1,7 +1,5 @@
 """Detection of links that use the same network card, and therefore fail together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import combinations
 

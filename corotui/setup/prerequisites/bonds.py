@@ -1,7 +1,5 @@
 """Warn about bonds under the corosync links of Proxmox VE nodes, following pvecm.adoc in pve-docs 9.1."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN

@@ -1,7 +1,5 @@
 """Findings about the nodes that build corosync and install the result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.cluster.basis import SEEN

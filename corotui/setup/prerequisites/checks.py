@@ -1,7 +1,5 @@
 """Run all checks of the prerequisites."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from corotui.cluster.finding import Finding, Severity, by_severity

@@ -1,7 +1,5 @@
 """Findings about corosync on the nodes: missing, broken, mismatched, already running or misconfigured."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """The table of distributions in distributions.toml: repositories, package names, build dependencies and paths."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Idempotent commands that install a fence agent from the distribution's packages."""
 
-from __future__ import annotations
-
 from corotui.cluster.commands import command, quote
 from corotui.setup.prerequisites.distributions import apt_alternatives, fence_agent_path
 from corotui.setup.prerequisites.packages import apt_install, first_offered, install_packages, update_apt, zypper

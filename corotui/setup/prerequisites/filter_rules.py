@@ -4,8 +4,6 @@ An unrecognized condition evaluates to None, meaning unknown. nft rules are pars
 findings quote them, and because stored facts and reports contain the text form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Determine the firewalld zone that applies to a packet, from the output of `firewall-cmd --list-all-zones`."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from ipaddress import ip_network

@@ -3,8 +3,6 @@
 The commands take effect immediately and are persistent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds entries in the list of nodes that lead to the same machine. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.cluster.basis import SEEN

@@ -1,7 +1,5 @@
 """Findings about a node's operating system: privileges, disks, clock, SELinux, Pacemaker and ports."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from statistics import median_low

@@ -1,7 +1,5 @@
 """Recognizes the nodes that belong to another cluster than the one in the cluster directory."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Finds what would go wrong when Pacemaker starts on the nodes, and when it starts again. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.basis import SEEN, inferred

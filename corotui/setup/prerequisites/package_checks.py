@@ -1,7 +1,5 @@
 """Lets a node's package manager download the packages of an installation, and reports the result as findings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

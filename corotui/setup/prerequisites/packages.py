@@ -1,7 +1,5 @@
 """Idempotent commands that install distribution packages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.apt import apt_get, apt_get_to_type

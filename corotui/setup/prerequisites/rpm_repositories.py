@@ -5,8 +5,6 @@ only to its own command. An installation enables it permanently: its packages re
 AppStream, so `dnf upgrade` would fail as soon as AppStream has a newer one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.commands import command, quote

@@ -4,8 +4,6 @@ A machine that was used before can keep a unit file, options or a second corosyn
 later steps assume that the service starts the program that corotui has tested, with the files that corotui writes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The prerequisites as a list of checks, so that the passed checks can be shown as well as the findings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from corotui.classes import dataclass

@@ -4,8 +4,6 @@ The checksum identifies an archive, regardless of its source. The contents are l
 inspecting the archive members would add no security.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import http.client

@@ -5,8 +5,6 @@ name one. The evidence is therefore read in this order: the error, the last chec
 config.log. Earlier checks are ignored, because many of them are optional.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

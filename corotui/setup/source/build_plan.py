@@ -1,11 +1,8 @@
 """Decide which components to build on which nodes, and which distribution packages the build needs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
-from types import MappingProxyType
+from dataclasses import dataclass
 
 from corotui.cluster.commands import ServiceManager, command
 from corotui.errors import RefusedError, UsageError
@@ -108,9 +105,9 @@ class PlatformPlan:
     """One of "deb", "rpm" or "prefix"."""
     releases: tuple[Release, ...]
     """Releases to build, in build order."""
-    from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    from_distribution: Mapping[str, tuple[str, ...]] = frozendict()
     """Packages of the distribution that are used instead of a build, by component."""
-    available_from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    available_from_distribution: Mapping[str, tuple[str, ...]] = frozendict()
     """Distribution packages, by component, that could be used instead of building that component."""
     build_dependencies: tuple[str, ...] = ()
     """Packages of the distribution that the build needs."""
@@ -193,7 +190,7 @@ def plan_from_facts(
     facts: Mapping[str, NodeFacts],
     releases: Sequence[Release],
     options: BuildOptions = _DEFAULT_OPTIONS,
-    packages: Mapping[str, NodePackages] = MappingProxyType({}),
+    packages: Mapping[str, NodePackages] = frozendict(),
 ) -> BuildPlan:
     """Return the build plan for all nodes in `facts`.
 

@@ -4,8 +4,6 @@ The build scripts of a release run only under this account. They have no access 
 who has passwordless sudo on many nodes.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

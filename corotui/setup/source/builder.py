@@ -1,7 +1,5 @@
 """Build packages on the build node under the build account. An interrupted build resumes at the unfinished step."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 The node's package list is recorded first, so that removing the built packages restores the original ones.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -107,7 +105,7 @@ class BaselineStore:
         try:
             data = read_optional(path)
             return None if data is None else _parse(data)
-        except (FileError, ValueError, TypeError):
+        except FileError, ValueError, TypeError:
             raise WorkError(
                 f"Cannot read {path}, which lists the packages that {node} had before corotui installed software.",
                 node=node,

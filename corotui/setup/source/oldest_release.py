@@ -1,7 +1,5 @@
 """Which corosync release a corosync.conf must be valid for."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.cluster.model import Install, InstallMethod

@@ -1,7 +1,5 @@
 """Waits until no other program holds the package manager's lock on the nodes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 

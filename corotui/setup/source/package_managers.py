@@ -3,8 +3,6 @@
 A package manager must not be interrupted, so its commands run to completion even if the connection is lost.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from typing import Protocol

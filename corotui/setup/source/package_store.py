@@ -1,7 +1,5 @@
 """Store built packages on the local machine and upload them to nodes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Sequence
@@ -58,7 +56,7 @@ class PackageStore:
             for package in packages:
                 if hashlib.sha256(read_file(self.path(package))).hexdigest() != package.sha256:
                     return ()
-        except (FileError, ValueError, TypeError):
+        except FileError, ValueError, TypeError:
             return ()
         return packages
 

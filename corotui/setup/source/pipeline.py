@@ -1,7 +1,5 @@
 """Download the archives, build packages for each platform, and install them on all nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager

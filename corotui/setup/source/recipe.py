@@ -9,8 +9,6 @@ it. The package provides, conflicts with and replaces the distribution's package
 dependent packages keep working.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass

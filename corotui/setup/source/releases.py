@@ -4,8 +4,6 @@ The data is in `releases.toml`. The library requirements come from corosync's co
 1.4 needs no library, 2.x needs libqb, and 3.x needs libqb and kronosnet.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping, Sequence

@@ -1,16 +1,11 @@
 """Decide on which nodes a build from source replaces the installed corosync. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.version import version_or_none
 from corotui.setup.source.releases import chosen_version, version_to_build
-
-if TYPE_CHECKING:
-    from corotui.stack.facts.model import NodeFacts
+lazy from corotui.stack.facts.model import NodeFacts
 
 
 def is_in_use(facts: NodeFacts) -> bool:

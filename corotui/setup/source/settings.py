@@ -1,7 +1,5 @@
 """Validate a typed mirror or archive, and put archives into the installation settings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -23,7 +21,7 @@ def parse_location(text: str, *, is_directory: bool) -> str:
     try:
         path = Path(text).expanduser().absolute()
         exists = path.is_dir() if is_directory else path.is_file()
-    except (OSError, RuntimeError):
+    except OSError, RuntimeError:
         raise UsageError(f"Cannot read {text} on this machine.") from None
     if not exists:
         raise UsageError(f"{path} is not a {'directory' if is_directory else 'file'} on this machine.")

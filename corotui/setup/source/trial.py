@@ -1,7 +1,5 @@
 """Run the corosync of a new package on a node without installing it, to see if the node could rejoin with it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import excerpt

@@ -3,8 +3,6 @@
 The new packages come from the distribution's repositories or from `corotui build`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

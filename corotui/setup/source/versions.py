@@ -1,9 +1,7 @@
 """Query which versions of the corosync packages are installed on a node, and which its repositories offer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from corotui.cluster.gap_log import note_gaps
 from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
@@ -77,9 +75,9 @@ done
 class PackageVersions:
     """The packages of corosync on a node."""
 
-    installed: Mapping[str, str] = field(default_factory=dict)
+    installed: Mapping[str, str] = frozendict()
     """The installed versions of corosync and its own libraries, by package name."""
-    available: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    available: Mapping[str, tuple[str, ...]] = frozendict()
     """The versions available in the repositories, newest first, by package name."""
     older: frozenset[str] = frozenset()
     """The available versions of corosync that the package manager considers older than the installed version."""

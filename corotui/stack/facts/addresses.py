@@ -3,8 +3,6 @@
 The parsers never raise. Unrecognized lines are returned along with the interfaces.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

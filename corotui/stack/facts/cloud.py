@@ -3,8 +3,6 @@
 The provider is detected from the firmware.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

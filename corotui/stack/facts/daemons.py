@@ -3,8 +3,6 @@
 The parsers never raise. Unrecognized lines are ignored.
 """
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.text import lines_of, one_line

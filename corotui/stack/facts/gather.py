@@ -1,7 +1,5 @@
 """Gather facts from all nodes in parallel, in one round trip per node. Malformed output never raises."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib
@@ -26,6 +24,7 @@ from corotui.stack.facts.daemons import DaemonProcess
 from corotui.stack.facts.model import Corosync, NodeFacts
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
 from corotui.stack.facts.startup import parse_startup
+lazy from corotui.stack.facts.local_interfaces import with_local_interfaces
 
 _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosync-keygen", "corosync-objctl")
 _STARTUP_SECTIONS = ("startup", "libraries", "service-program", "sshd")
@@ -244,8 +243,6 @@ async def _gather(script: FramedScript, shell: Shell, names: Sequence[str]) -> N
         hung_sections = tuple(name for name, section in sections.items() if section.timed_out)
         facts = replace(facts, hung=hung, hung_sections=hung_sections, left_out=(*left_out, *facts.left_out))
         if isinstance(shell, LocalShell) and sys.platform == "linux":  # netifaces is installed only on Linux
-            from corotui.stack.facts.local_interfaces import with_local_interfaces
-
             return with_local_interfaces(facts)
         return facts
 

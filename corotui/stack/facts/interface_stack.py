@@ -3,8 +3,6 @@
 Bridges and virtual interfaces for containers are recognized by name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Read the local machine's interfaces and addresses with netifaces."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 These functions never raise.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -214,7 +212,7 @@ def _route(words: list[str]) -> Route | None:
         network = ip_network(destination, strict=False)
         router = ip_address(gateway) if gateway else None
         return Route(network, values["dev"], router, int(values.get("metric", "0")))
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
 

@@ -3,8 +3,6 @@
 These types hold only data; higher layers interpret it. Text that the parsers do not recognize is kept unchanged.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
@@ -406,7 +404,7 @@ class NodeFacts:
     """All IPv4 routes and the IPv6 default routes of the main table. Default routes come first, sorted by metric."""
     own_name: tuple[IpAddress, ...] = ()
     """The addresses that the node's own host name resolves to on the node."""
-    resolves: Mapping[str, tuple[IpAddress, ...]] = field(default_factory=dict)
+    resolves: Mapping[str, tuple[IpAddress, ...]] = frozendict()
     """The addresses that each cluster node name resolves to on this node. Names that were not looked up are absent."""
     clock: Clock | None = None
     """The offset and state of the node's clock, or None if the clock could not be read."""
@@ -420,7 +418,7 @@ class NodeFacts:
     """The cloud that the node runs in, or None if none was detected."""
     commands: tuple[str, ...] = ()
     """The programs that the facts script checked for and found installed."""
-    packages: Mapping[str, str] = field(default_factory=dict)
+    packages: Mapping[str, str] = frozendict()
     """The version of each package that the facts script checked for and found installed."""
     unconfigured_packages: tuple[str, ...] = ()
     """Those of the same packages that dpkg has unpacked, but has not configured."""
@@ -434,7 +432,7 @@ class NodeFacts:
     """The SELinux mode: "enforcing", "permissive", or "" if SELinux is disabled or not installed."""
     directories: tuple[str, ...] = ()
     """The directories that exist on the node, among /var/lib/corosync, /var/log/corosync and /var/log/cluster."""
-    not_understood: Mapping[str, str] = field(default_factory=dict)
+    not_understood: Mapping[str, str] = frozendict()
     """The output of the facts script that could not be parsed, sanitized and keyed by section name."""
     hung: tuple[str, ...] = ()
     """One message for each tool that timed out. The output of these tools is missing from the facts."""

@@ -3,15 +3,13 @@
 `pmxcfs_state` in ssh/functions/proxmox.sh prints the lines that are parsed here.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import field
 from enum import StrEnum
 from ipaddress import ip_address
-from typing import Final, TypeAlias
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED
@@ -36,9 +34,9 @@ _SQLITE_FAILURES = {
     "127": "sqlite3 is not installed",
 }
 
-WriteCount: TypeAlias = int | Absent | Unread
+WriteCount = int | Absent | Unread
 """The number of writes to a node's database. Absent if the node has no database."""
-GuestList: TypeAlias = Mapping[str, str] | Absent | Unread
+GuestList = Mapping[str, str] | Absent | Unread
 """The node of each guest, by the guest's ID. Absent if the node has no database."""
 
 
@@ -76,7 +74,7 @@ class Pmxcfs:
     """The nodes whose pmxcfs is connected. A frozen pmxcfs still counts as connected."""
     offline: tuple[str, ...] = ()
     """The other nodes of the Proxmox VE cluster."""
-    addresses: Mapping[str, str] = field(default_factory=dict, hash=False)
+    addresses: Mapping[str, str] = field(default=frozendict(), hash=False)
     """The management address of each node, by name."""
     conf_sha256: str = ""
     """The checksum of /etc/pve/corosync.conf; empty if the file could not be read."""
@@ -224,7 +222,7 @@ def load_json(text: str) -> object:
     """Parse JSON from a node. Return None if it is invalid."""
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

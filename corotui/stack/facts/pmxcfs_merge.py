@@ -6,8 +6,6 @@ and discards the others. Between equal counts, the later write decides (`dcdb_se
 Nodes that have quorum together share one database, and count as one side. Every other node is a side of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass

@@ -3,8 +3,6 @@
 The parser never raises. Unrecognized lines are ignored.
 """
 
-from __future__ import annotations
-
 import re
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """The subnets to which a node is directly connected. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

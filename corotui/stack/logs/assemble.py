@@ -1,7 +1,5 @@
 """Combine scanned files into one list of lines per node, with complete times and without copies."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Divide the lines of a node into boots. Its logs mark the same boot in different ways, and at different times."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

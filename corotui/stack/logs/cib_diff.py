@@ -4,8 +4,6 @@ The CIB manager logs one line per element: "++" for a new one, "+" for new value
 (lib/common/patchset_display.c). A parameter may be a password, so a value is kept only if its form rules that out.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Final, NamedTuple

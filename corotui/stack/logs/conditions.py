@@ -4,8 +4,6 @@ A problem has ended if a later line shows its end, if the daemon that logged it 
 booted. The message dictionary says which lines end which problem. The mere absence of a line ends nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field
 

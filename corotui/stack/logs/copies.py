@@ -1,7 +1,5 @@
 """Merge the copies of a message. The journal, syslog, pacemaker.log and a report's extracts hold the same ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 less ends such a line with ">". `journalctl --no-full` and `systemctl status` replace a part of it with an ellipsis.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Traditional syslog lines have neither, and journalctl prints the zone of the use
 first: the same message in a log with complete timestamps, a Unix timestamp inside a message, and the archive's date.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence

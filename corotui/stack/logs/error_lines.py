@@ -1,7 +1,5 @@
 """Collect the lines of a log that may report an error, in bounded memory. No message needs to be known."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import field

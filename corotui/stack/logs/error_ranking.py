@@ -4,8 +4,6 @@
 the author, the names in a message, its time and its novelty must show whether it belongs to the failure.
 """
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Determine who wrote an error message, what it is about, and whether it gives a reason. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Describe a log event in a few words. The node that logged the event is the implied subject."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from corotui.cluster.phrasing import excerpt, format_duration, format_list

@@ -1,7 +1,5 @@
 """Find the records in JSON and CSV, as journalctl and log servers export them."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import json
@@ -89,7 +87,7 @@ def _decode(text: str, labels: dict[str, str]) -> tuple[dict[str, str], int]:
     """Return the fields of the value with which a text begins, and its length. The length is 0 if it is incomplete."""
     try:
         value, length = _DECODER.raw_decode(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}, 0
     if isinstance(value, dict):
         return flat_fields(value), length

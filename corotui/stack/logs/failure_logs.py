@@ -4,8 +4,6 @@ The input is the output of `resource_log` or `daemon_log` in ssh/functions/failu
 of log files in the form "PATH: LINE".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 

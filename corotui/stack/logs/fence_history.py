@@ -3,8 +3,6 @@
 The fence history survives as long as any node runs Pacemaker, even if the logs are gone. It does not record reasons.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterable, Iterator
@@ -32,7 +30,7 @@ def parse_fence_history(node: str, xml: str) -> Iterator[LogEvent]:
             continue
         try:
             at = datetime.fromisoformat(re.sub(r" (?=[+-]\d)", "", values["completed"])).timestamp()
-        except (KeyError, ValueError, OverflowError):
+        except KeyError, ValueError, OverflowError:
             continue
         yield LogEvent(
             LogKind.FENCE_RESULT,

@@ -1,7 +1,5 @@
 """Read the logs in files, directories, archives and standard input, with no cluster in reach."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import time

@@ -4,8 +4,6 @@ The formats are those of journalctl, syslog daemons (RFC 3164 and RFC 5424), `dm
 corosync.log.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Sentences about the parts of a log that are missing."""
 
-from __future__ import annotations
-
 from corotui.stack.logs.model import GapKind, LogGap
 
 _GAPS = {

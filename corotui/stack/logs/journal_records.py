@@ -1,7 +1,5 @@
 """Read the output of `journalctl -o export` and `journalctl -o verbose`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from corotui.patterns import regex

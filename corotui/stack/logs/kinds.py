@@ -1,7 +1,5 @@
 """The kinds of log events. A comment lists the fields of `LogEvent` that the kind sets, if the message has them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Look up a log line in both the message dictionary and the table of events."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from corotui.cluster.redaction import redact

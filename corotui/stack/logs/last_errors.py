@@ -4,8 +4,6 @@ A message ranks by the level that it states, or else by its words. A message tha
 ranks higher, and one that only reports the failure itself ranks last.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 The layouts are those of Pacemaker's crm_report, crmsh's `crm report` and hb_report, `sos report`, and supportconfig.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from pathlib import PurePosixPath

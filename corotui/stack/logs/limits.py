@@ -1,7 +1,5 @@
 """Limits on logs and archives, which may come from anywhere. The manual lists them in guide/log-files.md."""
 
-from __future__ import annotations
-
 import time
 
 MAX_MEMBERS = 1_000_000

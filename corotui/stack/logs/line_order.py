@@ -1,7 +1,5 @@
 """Recognize a log that has the newest line first, as `journalctl --reverse` and most log servers print it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

@@ -3,8 +3,6 @@
 Each function returns its lines unchanged unless they show the form that it undoes.
 """
 
-from __future__ import annotations
-
 import binascii
 import html
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Remove the values from log lines. The cluster's own messages stay complete enough to be recognized again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Read whatever an operator has, in one pass: logs, status output, configuration files, or a text that mixes them."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

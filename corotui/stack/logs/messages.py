@@ -4,8 +4,6 @@ A named group of a pattern sets the field of `LogEvent` with the same name. `par
 that need a conversion. Within a program, the first matching row wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Log lines, the events that they report, and a description of which logs were read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from enum import StrEnum
@@ -170,11 +168,11 @@ class LogSet:
     events: tuple[LogEvent, ...]
     """In any order. A message that is in several sources appears once."""
     nodes: tuple[NodeLogs, ...]
-    node_names: Mapping[int, str] = field(default_factory=dict)
+    node_names: Mapping[int, str] = frozendict()
     """Node names by node ID, from corosync.conf if it is available. The analysis infers missing names."""
     gaps: tuple[LogGap, ...] = ()
     """Gaps that belong to no single node."""
     changes: tuple[LogEvent, ...] = ()
     """Events from records that say nothing about the period that the logs cover, such as the times of files."""
-    clocks_ahead: Mapping[str, float] = field(default_factory=dict)
+    clocks_ahead: Mapping[str, float] = frozendict()
     """The seconds by which each node's clock was ahead of this machine's when its logs were read."""

@@ -1,7 +1,5 @@
 """Decides from the lines of corotui's lock whether one of its changes was in progress on a node. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from corotui.stack.logs.model import LogEvent

@@ -9,8 +9,6 @@ Besides the fields of `LogEvent`, a pattern may have these groups:
 - `recorded`, a date in the node's time zone, sets `seconds` to its age.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Find the output of status commands and corosync.conf in a text that may also have logs and prose. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

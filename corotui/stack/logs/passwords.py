@@ -1,7 +1,5 @@
 """Learn the passwords in Pacemaker's configuration wherever the input has it, so that no quoted log line shows them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import PurePosixPath

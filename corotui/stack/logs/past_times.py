@@ -1,7 +1,5 @@
 """Parse the times that a user gives to --at and --since: typed by hand, or copied from a log."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, timedelta, tzinfo
 from datetime import time as time_of_day
@@ -54,7 +52,7 @@ def parse_period(text: str, now: float, latest: float | None = None) -> PastPeri
     latest = now if latest is None else latest
     try:
         period = _parse(" ".join(text.split()), now, latest)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise UsageError(f"{text!r} is not a valid time.", changed="", next_step=f"Use {TIME_FORMS}.") from None
     if period.start > max(now, latest):
         raise UsageError(f"{text!r} is in the future.", changed="")

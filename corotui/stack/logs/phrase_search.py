@@ -4,8 +4,6 @@ A large log repeats a few thousand sentences with other numbers. The shape of a 
 digits, and each distinct shape needs to be searched only once.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator

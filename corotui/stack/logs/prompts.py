@@ -1,7 +1,5 @@
 """Find the shell prompts in a pasted text. They show on which host each command ran. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple

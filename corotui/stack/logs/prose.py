@@ -1,7 +1,5 @@
 """Tell a person's sentences from the output of programs. Pure."""
 
-from __future__ import annotations
-
 from corotui.patterns import regex
 
 _PERSONAL = regex(r"\bI\b(?!/)|(?i:\b(?:we|my|our|me|thanks|hello|hi|anyone|seems?|following|this is the)\b)|[?:]$")

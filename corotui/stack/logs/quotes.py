@@ -1,15 +1,11 @@
 """A logged message that may explain a failure. `status` needs these types, but not the parsers that make them."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.classes import dataclass
-
-if TYPE_CHECKING:
-    from corotui.stack.logs.formats import ParsedLine
+lazy from corotui.stack.logs.formats import ParsedLine
 
 KERNEL_LOG: Final = "kernel log"
 JUST_BEFORE: Final = 60.0
@@ -36,5 +32,5 @@ class Quote:
     source: str
     """The word "journal", KERNEL_LOG, or the path of a log file."""
     gravity: Gravity
-    line: ParsedLine | None = field(default=None, compare=False)
+    line: "ParsedLine | None" = field(default=None, compare=False)
     """The journal line that contains the message."""

@@ -4,8 +4,6 @@ Repairs are slow, so they are tried on a sample of each block first. A block who
 it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from itertools import chain

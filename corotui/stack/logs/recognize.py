@@ -1,7 +1,5 @@
 """Recognize single log lines with the table of events, for code that does not read whole logs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from corotui.cluster.commands import command

@@ -3,8 +3,6 @@
 The field names are those of the journal, Splunk, Loki, Grafana, Elastic, Graylog, Fluentd and Azure Monitor.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the objects that a message names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from corotui.patterns import regex

@@ -1,7 +1,5 @@
 """Find out when, and in which time zone, a report was made."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta, timezone, tzinfo
 

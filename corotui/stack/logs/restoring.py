@@ -3,8 +3,6 @@
 Log lines carry their own time and host, so `LogReader` restores them without these steps.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence, Set

@@ -3,8 +3,6 @@
 Such lines have no common width and often no timestamp, so only their words show where a message continues.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

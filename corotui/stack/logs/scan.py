@@ -4,8 +4,6 @@ Besides the lines with a key phrase, these are the first and last line of each h
 show which period the log covers, and when a node went silent.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from functools import cache

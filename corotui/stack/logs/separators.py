@@ -1,7 +1,5 @@
 """Recognize the lines in a pasted log that hold no message of their own."""
 
-from __future__ import annotations
-
 from corotui.patterns import regex
 
 _SEPARATOR = regex(

@@ -1,7 +1,5 @@
 """Judge the messages whose meaning depends on the lines around them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import field, replace

@@ -3,8 +3,6 @@
 No word may be changed or added inside the message, because the stack has many messages that differ by one word.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 from functools import cache

@@ -1,7 +1,5 @@
 """Decide which of the commands that sudo logs are worth showing, and how much of each. Pure."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.patterns import regex

@@ -4,8 +4,6 @@ Each shape of a line (see `phrase_search`) is looked up once. Lines are read one
 their order matter.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Turn a file into blocks of UTF-8 lines, whatever its encoding, line ends and terminal codes are."""
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Parse the timestamps of syslog, journalctl, Pacemaker and corosync. Many of them have no year and no time zone."""
 
-from __future__ import annotations
-
 import math
 import re
 import time
@@ -120,7 +118,7 @@ def parse_zone(text: str) -> tzinfo | None:
         return timezone(timedelta(seconds=seconds))
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         return None
 
 

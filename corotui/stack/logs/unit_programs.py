@@ -1,7 +1,5 @@
 """Tell which program wrote a line that names only its systemd unit, as those of `journalctl -o with-unit` do."""
 
-from __future__ import annotations
-
 from corotui.patterns import regex
 
 _PROGRAMS = {"init": "systemd", "pve-cluster": "pmxcfs", "dlm": "dlm_controld", "chrony": "chronyd"}

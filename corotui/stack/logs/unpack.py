@@ -1,7 +1,5 @@
 """Walk through untrusted files, directories and archives. Nothing is written to disk, and no link is followed."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

@@ -1,7 +1,5 @@
 """Account for each line of a text that is not a part of a known output: understood, harmless or unread. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Join the log lines that a mail program has wrapped at spaces, or that a terminal has folded at its width."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from functools import cache

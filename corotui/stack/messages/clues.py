@@ -4,8 +4,6 @@ The program gives the part of the cluster. The system's error or the subject of 
 path, address or option in it gives the thing to check. All of this is inferred. The clues are in clues.toml.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import tomllib

@@ -1,7 +1,5 @@
 """The part of the cluster stack to which a program belongs. The entries are in components.toml."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Sequence

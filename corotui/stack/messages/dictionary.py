@@ -4,11 +4,8 @@ The entries are in the TOML files of this directory, one table per message key. 
 other keys are the fields of `Message`, except that the templates are listed under `text`.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
-from dataclasses import field
 from functools import cache
 from pathlib import Path
 from typing import Any, Literal
@@ -168,7 +165,7 @@ class ExplainedMessage:
     message: Message
     sentence: str = ""
     """The part of the log line that matched the dictionary entry, or "" if an exit or error code was looked up."""
-    values: Mapping[str, str] = field(default_factory=dict)
+    values: Mapping[str, str] = frozendict()
     """The text that matched each placeholder."""
 
     @property

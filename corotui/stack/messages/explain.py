@@ -1,7 +1,5 @@
 """Look up log lines and codes in the message dictionary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 

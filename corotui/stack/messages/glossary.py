@@ -1,7 +1,5 @@
 """Definitions of Corosync terms, corotui terms, and the codes of findings, refusals and incidents."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from functools import cache

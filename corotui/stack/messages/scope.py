@@ -1,7 +1,5 @@
 """Look up a line of a system log, in which other programs and units use the same words as the cluster stack."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.patterns import regex

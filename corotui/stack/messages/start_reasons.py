@@ -1,7 +1,5 @@
 """Use corosync's log to find out why it fails to start, keep running, form a membership or apply a reload."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The guides for SAP HANA tie the address to the primary with a finite score. Pace
 stickiness, and can leave the address on a standby.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Some agents behave differently outside Pacemaker, so the result of a check is only a hint. That of a probe counts.
 """
 
-from __future__ import annotations
-
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import parse_int
 from corotui.ssh.remote_script import RemoteScript

@@ -1,7 +1,5 @@
 """Reads what an agent has recorded in the CIB about the replication of a standby. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.text import parse_int
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.cib import Cib

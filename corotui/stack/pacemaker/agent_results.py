@@ -4,8 +4,6 @@ The entries follow the exits of each agent in resource-agents 4.16, and of contr
 so each has the check that confirms it. The general meanings are those of the OCF resource agent API 1.1.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode

@@ -3,8 +3,6 @@
 A simulation assumes that promotion scores stay as they are. Some agents change them when the primary is lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 

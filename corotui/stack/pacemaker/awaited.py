@@ -1,7 +1,5 @@
 """The operations and fencings that Pacemaker is waiting for. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from corotui.classes import dataclass

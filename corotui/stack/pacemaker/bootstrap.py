@@ -4,8 +4,6 @@ Each started instance publishes its sequence number in a node attribute. The age
 once all members have one, or from a member that Galera has marked as safe (`detect_first_master` in the agent).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.classes import dataclass

@@ -3,10 +3,7 @@
 Reports store these dataclasses by field name, so the fields must not be renamed. They hold no secret parameter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.resource_config import ActionOrder, AgentAction, Dependency, Location, ResourceConfig
@@ -30,7 +27,7 @@ class FenceDevice:
     hosts: tuple[str, ...] | None = None
     """The nodes that the device can fence, or None if the configuration does not restrict them."""
     is_disabled: bool = False
-    options: Mapping[str, str] = field(default_factory=dict)
+    options: Mapping[str, str] = frozendict()
     """The pcmk_* options of the device, and the agent's own delay and timeout."""
     unfences: bool = False
     """True if the device must readmit a node before the node runs resources (provides=unfencing)."""
@@ -123,15 +120,15 @@ class Cib:
     devices: tuple[FenceDevice, ...] = ()
     levels: tuple[FencingLevel, ...] = ()
     tickets: tuple[TicketRule, ...] = ()
-    node_names: Mapping[int, str] = field(default_factory=dict)
+    node_names: Mapping[int, str] = frozendict()
     """The Pacemaker names of the cluster nodes, by node ID."""
     remote_nodes: tuple[str, ...] = ()
     """The Pacemaker Remote nodes, guest nodes and bundles, none of which run corosync."""
-    agents: Mapping[str, str] = field(default_factory=dict)
+    agents: Mapping[str, str] = frozendict()
     """The agent of each resource that is not a fence device, such as "ocf:heartbeat:IPaddr2"."""
-    options: Mapping[str, str] = field(default_factory=dict)
+    options: Mapping[str, str] = frozendict()
     """The cluster options that affect placement, in lower case."""
-    resources: Mapping[str, ResourceConfig] = field(default_factory=dict)
+    resources: Mapping[str, ResourceConfig] = frozendict()
     """The primitives. The resources that Pacemaker creates for a bundle or a guest node are not included."""
     locations: tuple[Location, ...] = ()
     probes_everywhere: bool = True
@@ -140,21 +137,21 @@ class Cib:
     """The mandatory relations between resources."""
     preferences: tuple[Dependency, ...] = ()
     """The colocations with a finite, positive score."""
-    node_parameters: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
+    node_parameters: Mapping[str, tuple[tuple[str, str], ...]] = frozendict()
     """The resource and name of each parameter that lists a node, by node. Fence devices are not included."""
-    attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    attributes: Mapping[str, Mapping[str, str]] = frozendict()
     """The node attributes that affect placement, by node."""
-    permanent_attributes: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    permanent_attributes: Mapping[str, tuple[str, ...]] = frozendict()
     """The names of all permanent attributes of each node."""
     rule_attributes: tuple[str, ...] = ()
     """The names of the node attributes that rules use, except built-in and permanent attributes."""
-    capacities: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    fail_counts: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    capacities: Mapping[str, Mapping[str, int]] = frozendict()
+    fail_counts: Mapping[str, Mapping[str, int]] = frozendict()
     """The fail counts by resource and node."""
     failures: tuple[AgentAction, ...] = ()
     """The last failure of each resource on each node. Unlike `crm_mon`, this includes probes that found no software."""
     pending: tuple[AgentAction, ...] = ()
-    locks: Mapping[str, str] = field(default_factory=dict)
+    locks: Mapping[str, str] = frozendict()
     """The stopped node to which `shutdown-lock` binds a resource, by resource."""
     booth_tickets: tuple[str, ...] = ()
     """The tickets that booth manages."""

@@ -1,10 +1,7 @@
 """Reads the status section of a CIB: transient attributes and the history of operations. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import field
 from enum import Enum, auto
 from xml.etree import ElementTree as ET
 
@@ -93,12 +90,12 @@ class CibHistory:
     """The transient attributes of the online nodes."""
     operations: frozenset[RecordedOperation] = frozenset()
     """The last operation that changed the state of each resource on each node."""
-    probed: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    probed: Mapping[str, frozenset[str]] = frozendict()
     """The resources that have a completed operation, by node. Empty if the copy of the CIB has no status."""
     failures: tuple[AgentAction, ...] = ()
     pending: tuple[AgentAction, ...] = ()
     """The operations that agents are running. Pacemaker records them by default since 2.0."""
-    locks: Mapping[str, str] = field(default_factory=dict)
+    locks: Mapping[str, str] = frozendict()
     last_change: int = 0
     """The time of the newest operation, in Unix seconds by its node's clock."""
     found_active: frozenset[tuple[str, str]] = frozenset()

@@ -3,8 +3,6 @@
 Python's `re` needs exponential time for a pattern such as "(a+)+b", so it matches only single characters here.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable
@@ -42,7 +40,7 @@ def matches_pattern(pattern: str, name: str) -> bool:
     try:
         whole = _group(tokens, name)
         return not tokens and any(map(whole, range(len(name) + 1)))
-    except (re.error, IndexError, RecursionError):
+    except re.error, IndexError, RecursionError:
         return False
 
 

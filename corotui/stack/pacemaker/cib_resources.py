@@ -1,7 +1,5 @@
 """Reads the primitives of a CIB, with the settings that they inherit. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from itertools import pairwise

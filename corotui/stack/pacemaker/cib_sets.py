@@ -1,7 +1,5 @@
 """Evaluates the CIB's sets of name-value pairs, with their order, references and date rules. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import cached_property

@@ -1,7 +1,5 @@
 """How long Pacemaker allows an operation or a fencing to take. Pure, except that date rules use the current time."""
 
-from __future__ import annotations
-
 import time
 
 from corotui.stack.pacemaker.cib import Cib

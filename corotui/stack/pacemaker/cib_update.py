@@ -1,7 +1,5 @@
 """Changes Pacemaker's configuration in one update, which fails if anyone else has changed the configuration since."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 

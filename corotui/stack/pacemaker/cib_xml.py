@@ -3,8 +3,6 @@
 The XML holds passwords. It stays in a `CibCopy` in memory, and only values that hold no secret are copied from it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field, replace

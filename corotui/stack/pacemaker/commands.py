@@ -1,7 +1,5 @@
 """The commands that change Pacemaker's settings, for the doctor's fixes and for the everyday actions. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET

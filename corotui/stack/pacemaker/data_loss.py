@@ -1,7 +1,5 @@
 """What the loss or the change of a primary does to committed writes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import field
 from enum import StrEnum

@@ -3,8 +3,6 @@
 The journal stores these dataclasses by field name, so the fields must not be renamed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import field
 from xml.etree import ElementTree as ET
@@ -30,7 +28,7 @@ class DeviceDefinition:
 
     name: str
     agent: str
-    parameters: Mapping[str, str] = field(default_factory=dict, repr=False)
+    parameters: Mapping[str, str] = field(default=frozendict(), repr=False)
     banned_from: str = ""
     """The node on which a new device must not run. Many BMCs cannot be reached from their own machine."""
 

@@ -3,8 +3,6 @@
 It is an ordinary standby attribute. Its ID distinguishes it from an operator's standby, which corotui never ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from xml.etree import ElementTree as ET
 

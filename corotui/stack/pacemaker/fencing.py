@@ -1,7 +1,5 @@
 """Decides whether a node can be fenced, and with which devices. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
 from math import ceil

@@ -4,8 +4,6 @@ The layouts come from Pacemaker's report.collector, crmsh's collect.py, the pace
 of supportconfig.
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The first address of a new cluster, which is the only resource that corotui creates. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree import ElementTree as ET
 

@@ -4,8 +4,6 @@ The graph has had the same form from Pacemaker 1.1 to 3.0, unlike the text summa
 pseudo event, such as the stop of a resource on a fenced node, or the fencing of a guest node.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The settings with which corotui keeps Pacemaker away from a resource until a node is repaired. Pure."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass

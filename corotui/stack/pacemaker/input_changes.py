@@ -1,7 +1,5 @@
 """What can differ between two inputs of Pacemaker's scheduler. These values hold no password."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

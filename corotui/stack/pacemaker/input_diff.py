@@ -3,8 +3,6 @@
 A successful operation is not a difference: it only carries out an earlier decision.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

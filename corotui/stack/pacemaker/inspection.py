@@ -1,7 +1,5 @@
 """Queries what only the details of a service or node need: scores, node attributes, operations and their errors."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

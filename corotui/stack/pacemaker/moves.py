@@ -1,7 +1,5 @@
 """The temporary location constraints with which corotui moves a resource. Pure."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import suppress

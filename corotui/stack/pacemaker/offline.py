@@ -1,7 +1,5 @@
 """Evaluates a CIB file with Pacemaker's tools on this machine. No host is contacted, and no agent is run."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Combines the states of the Pacemakers of a split cluster, each of which may run every resource. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

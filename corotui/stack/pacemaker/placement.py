@@ -1,7 +1,5 @@
 """Where a service runs, and which of its resources decides that. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from corotui.cluster.phrasing import format_list

@@ -1,7 +1,5 @@
 """Queries one node for the state of Pacemaker and for its CIB."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -4,8 +4,6 @@ Only what is certain counts: offline nodes, standby, bans, fail counts and promo
 need a simulation, which the review and the doctor run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

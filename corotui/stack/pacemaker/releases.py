@@ -1,7 +1,5 @@
 """The releases of Pacemaker: which of them corotui is tested with, and which can rejoin each other."""
 
-from __future__ import annotations
-
 from corotui.stack.pacemaker.values import version_numbers
 
 TESTED_RELEASES = ("2.0.5", "2.1.5", "3.0.0", "3.0.3")

@@ -1,7 +1,5 @@
 """Finds the cause of a past action: the difference between two saved inputs without which it is not scheduled."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import field

@@ -1,7 +1,5 @@
 """Whether one instance of a replicated service has the data. Reports store the fields by name."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The state of one Pacemaker resource. Reports store it by field name, so the fields must not be renamed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from enum import StrEnum
@@ -45,13 +43,13 @@ class Resource:
     """Whether the resource is still running although it was removed from the configuration."""
     is_clone: bool = False
     """Whether the resource can run on several nodes."""
-    changes: Mapping[str, float] = field(default_factory=dict, compare=False)
+    changes: Mapping[str, float] = field(default=frozendict(), compare=False)
     """The time of the last start, stop, promotion or demotion on each node, in Unix seconds by the local clock."""
     seconds: float = field(default=0.0, compare=False)
     """The combined duration in seconds of the resource's last stop and start, as recorded by Pacemaker."""
     parents: tuple[str, ...] = ()
     """The IDs of the group, clone or bundle that contain the resource."""
-    transitions: Mapping[str, PendingAction] = field(default_factory=dict)
+    transitions: Mapping[str, PendingAction] = frozendict()
     """The action in progress, by node."""
     failed_on: tuple[str, ...] = ()
     """The nodes on which an active instance has failed."""
@@ -81,7 +79,7 @@ class Resource:
     """True if a clone or bundle has fewer instances than its configuration allows."""
     lacks_successor: bool = False
     """True if no other node could take over the resource, or its promoted role, now."""
-    replicas: Mapping[str, Replica] = field(default_factory=dict, compare=False)
+    replicas: Mapping[str, Replica] = field(default=frozendict(), compare=False)
     """The replication of each working instance, except that of a single primary. Empty without a primary."""
     blocks_writes: bool = False
     """True if the primary reports commits that hang for lack of a synchronous standby."""

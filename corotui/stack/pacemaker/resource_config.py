@@ -3,8 +3,6 @@
 Reports store these dataclasses by field name, so the fields must not be renamed. They hold no secret parameter.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import field
@@ -153,12 +151,12 @@ class Setting:
 class ResourceConfig:
     """The configuration of a primitive resource."""
 
-    meta: Mapping[str, Setting] = field(default_factory=dict)
+    meta: Mapping[str, Setting] = frozendict()
     """The meta attributes that affect placement, including inherited ones."""
-    parameters: Mapping[str, str] = field(default_factory=dict)
+    parameters: Mapping[str, str] = frozendict()
     """The parameters that are known to hold no secret, such as an address or a device."""
-    utilization: Mapping[str, int] = field(default_factory=dict)
-    on_fail: Mapping[str, str] = field(default_factory=dict)
+    utilization: Mapping[str, int] = frozendict()
+    on_fail: Mapping[str, str] = frozendict()
     """The `on-fail` setting by action."""
     is_monitored: bool = True
     """True if the resource has an enabled, recurring monitor action."""
@@ -170,7 +168,7 @@ class ResourceConfig:
     """The longest interval of the monitor actions, in seconds."""
     is_primary_monitored: bool = True
     """True if a monitor action has the promoted role. No other monitor runs on a promoted instance."""
-    other_parameters: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False, metadata=NOT_STORED)
+    other_parameters: Mapping[str, str] = field(default=frozendict(), repr=False, compare=False, metadata=NOT_STORED)
     """The remaining parameters, except passwords. They could hold a secret, so their values are never shown."""
 
     def parameters_in(self, *messages: str) -> tuple[str, ...]:

@@ -1,7 +1,5 @@
 """Reads the inputs that Pacemaker's scheduler has saved. They hold passwords: never log or store them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from io import BytesIO

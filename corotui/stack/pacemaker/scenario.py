@@ -4,8 +4,6 @@ The copy is edited here and not with the options of `crm_simulate`, which do not
 a node's resources without stopping them, and `--quorum` has no effect on its own (lib/pacemaker/pcmk_simulate.c, 3.0).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The transition graph has neither the scores nor the actions that cannot run, so this reads the text of `crm_simulate`.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from corotui.cluster.events import Purpose

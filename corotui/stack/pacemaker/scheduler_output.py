@@ -1,7 +1,5 @@
 """The results of running Pacemaker's scheduler on the current CIB. `scheduler.py` and `inspection.py` query them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 
@@ -44,21 +42,21 @@ class SchedulerOutput:
     """The nodes with a score of at least 0, by resource. None if the scheduler was not queried or has failed."""
     errors: tuple[str, ...] = ()
     """The configuration errors that `crm_verify` reports."""
-    promotion_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    promotion_scores: Mapping[str, Mapping[str, int]] = frozendict()
     """The promotion scores after all constraints, by resource or group and by node."""
-    device_reports: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
+    device_reports: Mapping[str, Mapping[str, tuple[str, ...]]] = frozendict()
     """The devices that `stonith_admin --list` prints, by queried node and target."""
-    recovers: Mapping[str, bool] = field(default_factory=dict)
+    recovers: Mapping[str, bool] = frozendict()
     """Whether a resource recovers in a simulated failure of its node, for the resources that were simulated."""
-    blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    blocked_shutdowns: Mapping[str, tuple[str, ...]] = frozendict()
     """The resources that Pacemaker cannot stop, by the node whose shutdown is waiting for them."""
-    placement_scores: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    placement_scores: Mapping[str, Mapping[str, int]] = frozendict()
     """The scores after all constraints, by resource and node. A clone has the highest score of its instances."""
-    fence_reasons: Mapping[str, str] = field(default_factory=dict)
+    fence_reasons: Mapping[str, str] = frozendict()
     """The scheduler's reason for each node that it fences, such as "web failed there"."""
-    starts_after_cleanup: Mapping[str, bool] = field(default_factory=dict)
+    starts_after_cleanup: Mapping[str, bool] = frozendict()
     """Whether a failed resource starts in a simulated cleanup, for the resources that were simulated."""
-    action_timeouts: Mapping[str, float] = field(default_factory=dict)
+    action_timeouts: Mapping[str, float] = frozendict()
     """The timeout in seconds of each unfinished action, by resource."""
     loose_colocations: tuple[LooseColocation, ...] = ()
 
@@ -79,7 +77,7 @@ class Inspection:
     scheduler: SchedulerOutput = field(default_factory=SchedulerOutput)
     operations: tuple[AgentOperation, ...] = ()
     """The operations that Pacemaker still remembers, newest first."""
-    attributes: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    attributes: Mapping[str, Mapping[str, str]] = frozendict()
     """The attributes that agents have set and those that affect placement, by node."""
-    errors: Mapping[AgentAction, tuple[str, ...] | None] = field(default_factory=dict)
+    errors: Mapping[AgentAction, tuple[str, ...] | None] = frozendict()
     """What the agent or the program logged during some of the failed actions; None if the log could not be read."""

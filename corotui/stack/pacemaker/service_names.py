@@ -1,7 +1,5 @@
 """Assigns each resource to the service that it belongs to. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A service is a primitive, a group, a clone or a bundle, together with the addres
 inside a guest or remote node are services of their own. `service_names.py` assigns the resources to their services.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from enum import StrEnum

@@ -3,12 +3,9 @@
 The tools work on a temporary copy of the CIB. They do not connect to the cluster and run no agent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import field
 from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
@@ -87,9 +84,9 @@ class Simulation:
     """The resulting CIB, which can be the input of a further scenario."""
     probed: tuple[str, ...] = ()
     """The nodes on which the state of some resource is still unknown. The simulation assumes that it is stopped."""
-    fencing_delays: Mapping[str, int] = field(default_factory=dict)
+    fencing_delays: Mapping[str, int] = frozendict()
     """The seconds for which priority-fencing-delay holds back the fencing of a node."""
-    blocked_shutdowns: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    blocked_shutdowns: Mapping[str, tuple[str, ...]] = frozendict()
     """The nodes on which Pacemaker cannot finish its shutdown, with the resources that it cannot stop there.
 
     A block that Pacemaker resolves in a later transition, for example after a promotion, does not count.

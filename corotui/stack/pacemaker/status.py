@@ -1,7 +1,5 @@
 """The state of Pacemaker's nodes and resources. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from enum import StrEnum
@@ -171,11 +169,11 @@ class Pacemaker:
     """The `fence_failures` after which no fencing of the same node has succeeded."""
     fence_failures: tuple[Failure, ...] = ()
     """Failed fence actions."""
-    bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    bans: Mapping[str, tuple[str, ...]] = frozendict()
     """Nodes on which a resource may not run, by the ID of a resource, group, clone or bundle."""
     ban_constraints: tuple[Ban, ...] = ()
     """The constraints behind `bans`, and those that prevent a promotion."""
-    origins: Mapping[str, Origin] = field(default_factory=dict)
+    origins: Mapping[str, Origin] = frozendict()
     """Who enabled each maintenance or standby setting, and when.
 
     The keys are "maintenance-mode", "standby NODE" and "maintenance NODE".

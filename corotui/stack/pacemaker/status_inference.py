@@ -4,8 +4,6 @@ crm_mon prints "Stopped" for a resource that Pacemaker has not probed yet, and f
 for a disabled resource or for its schedule. None of these is an outage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from itertools import pairwise

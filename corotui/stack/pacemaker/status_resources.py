@@ -1,7 +1,5 @@
 """Reads the resources and their operation history from the XML output of `crm_mon`. No I/O."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Collection, Iterator, Sequence

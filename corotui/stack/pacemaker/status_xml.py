@@ -4,8 +4,6 @@ Without a designated controller (DC), `crm_mon` shows every node as offline and 
 are running. The node and resource states in such output are therefore ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from xml.etree import ElementTree as ET

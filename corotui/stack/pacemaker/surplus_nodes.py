@@ -1,7 +1,5 @@
 """Find the nodes that Pacemaker lists although corosync.conf does not. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_address
 

@@ -1,7 +1,5 @@
 """Reads the node attributes with which an operator withdraws a node: standby and maintenance. Pure."""
 
-from __future__ import annotations
-
 import time
 
 from corotui.stack.pacemaker.cib_sets import PairSets

@@ -1,7 +1,5 @@
 """Parses the booleans, durations, scores and XML documents that Pacemaker uses. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from xml.etree import ElementTree as ET
@@ -93,7 +91,7 @@ def read_xml(document: bytes) -> ET.Element:
         root = ET.fromstring(document)  # noqa: S314 - bounded, and without a document type
     except ET.ParseError as error:
         raise XmlError(f"its XML has an error: {ErrorString(error.code)}", error.position[0]) from None
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         raise XmlError("its encoding is not supported") from None
     parents = [root]
     for _ in range(_MAX_DEPTH - 1):

@@ -1,7 +1,5 @@
 """Builds the input of a fence agent as Pacemaker's fencer does (st_actions.c, make_args). Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import field

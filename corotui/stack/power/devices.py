@@ -3,8 +3,6 @@
 The parameters include passwords. They stay in memory, and must never be logged or stored.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping
@@ -50,7 +48,7 @@ class PowerDevice:
     """A fence device that can be queried. Rules and constraints can give each node other settings."""
 
     settings: DeviceSettings
-    by_node: Mapping[str, DeviceSettings] = field(default_factory=dict)
+    by_node: Mapping[str, DeviceSettings] = frozendict()
     """The settings on single nodes, by Pacemaker name."""
 
     @property

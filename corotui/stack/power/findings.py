@@ -1,7 +1,5 @@
 """Describes the problems of a power matrix as findings. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

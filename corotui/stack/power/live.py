@@ -1,7 +1,5 @@
 """Queries the fence devices that a cluster has in its CIB."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Nodes have corotui's names. No value holds a secret.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """The metadata of fence agents, and the agents that are installed on a node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from xml.etree import ElementTree as ET
 

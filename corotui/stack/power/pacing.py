@@ -1,7 +1,5 @@
 """Limits the queries to one fence device. Many devices accept few sessions, and lock an account after failed logins."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

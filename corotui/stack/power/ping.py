@@ -1,7 +1,5 @@
 """Pings addresses from a node, and tells silence from a ping that was never sent."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum, auto
 

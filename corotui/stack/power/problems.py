@@ -1,7 +1,5 @@
 """Compares the cells of a power matrix, and derives one problem for each cause. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 

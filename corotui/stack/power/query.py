@@ -1,7 +1,5 @@
 """Queries each fence device from each node for the power state of each other node. It never switches the power."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds the reason why a fence agent failed, with methods that apply to all agents. Pure."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.classes import dataclass

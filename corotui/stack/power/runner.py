@@ -1,7 +1,5 @@
 """Runs a fence agent on a node, with a read-only action and its parameters on standard input."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

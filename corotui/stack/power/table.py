@@ -1,7 +1,5 @@
 """Formats a power matrix as lines of text. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
@@ -77,7 +75,7 @@ def _word(cell: PowerCell | None) -> str:
 def _aligned(table: Sequence[Sequence[str]]) -> list[str]:
     rows = [list(map(visible_line, row)) for row in table]
     widths = [max(map(display_width, column)) for column in zip(*rows, strict=True)]
-    return [_GAP.join(map(_fit, row, widths)).rstrip() for row in rows]
+    return [_GAP.join(map(_fit, row, widths, strict=True)).rstrip() for row in rows]
 
 
 def _fit(text: str, width: int) -> str:

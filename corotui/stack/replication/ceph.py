@@ -3,8 +3,6 @@
 Unlike `ceph health`, `ok-to-stop` ignores flags such as noout, and knows the min_size of each pool.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from corotui.classes import dataclass

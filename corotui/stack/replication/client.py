@@ -1,7 +1,5 @@
 """What each module of this package provides."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from corotui.classes import dataclass

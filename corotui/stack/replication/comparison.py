@@ -1,7 +1,5 @@
 """Compares two copies of a PostgreSQL database, from their files. Every repair and start asks here. Pure."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """DRBD 8.4.6 and later, including the module in Linux 4.5 and later, and DRBD 9."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Galera under ocf:heartbeat:galera. Every member is promoted, and receives each write before it is committed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

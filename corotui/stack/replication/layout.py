@@ -1,7 +1,5 @@
 """Decides whether a PostgreSQL data directory is plain enough for the copy that the doctor prints."""
 
-from __future__ import annotations
-
 from fnmatch import fnmatchcase
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """Decides whether a PostgreSQL instance can follow a primary, from their timelines. Pure."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.patterns import regex
 

@@ -1,7 +1,5 @@
 """Streaming replication of PostgreSQL 10 and later. Both agents require the node's name as `application_name`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

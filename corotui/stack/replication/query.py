@@ -1,7 +1,5 @@
 """Queries the software of all replicated services, with one round trip to each node."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -192,7 +190,7 @@ def _evaluate(resource: Resource, replies: Mapping[str, Reply]) -> dict[str, Rep
         primary = next((other for other in primaries if other != node), node)
         try:
             replica = client.evaluate(node, primary, replies)
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             replica = Replica(detail="the query printed unexpected output")
         replicas[node] = replace(replica, source=client.source, taken_at=time.time())
     with suppress(ValueError, LookupError, TypeError):

@@ -1,7 +1,5 @@
 """Replication of Redis under ocf:heartbeat:redis. It is always asynchronous."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

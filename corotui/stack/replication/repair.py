@@ -3,8 +3,6 @@
 corotui never runs these commands. They delete nothing but an unfinished copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 

@@ -3,8 +3,6 @@
 The agents of Galera and DRBD compare the saved state themselves, and survive any start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from posixpath import dirname
@@ -273,7 +271,7 @@ def parse_stored(database: Database, node: str, text: str) -> StoredData:
         lineage = _lineage(values, is_primary=is_primary, has_archive=database.has_archive or "archive" in values)
         free = [line.partition(" ") for line in values.get("free", ())]
         full_paths = [path for size, _, path in free if int(size) < _MIN_FREE]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return StoredData(database, node)
     if not status or not lineage.system:
         return StoredData(database, node)

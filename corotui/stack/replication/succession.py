@@ -1,9 +1,6 @@
 """Decides what a promotion can lose while the nodes that may have newer data are missing. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
@@ -21,7 +18,7 @@ class Sightings:
     """The node that Pacemaker still lists as promoted."""
     recorded_primary: str = ""
     """The node of the last promotion in the history."""
-    faults: Mapping[str, str] = field(default_factory=dict)
+    faults: Mapping[str, str] = frozendict()
     """For each standby whose replication was last seen broken, a clause that says how and when."""
 
 

@@ -1,7 +1,5 @@
 """Where the first address fits, and whether other nodes reach it."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

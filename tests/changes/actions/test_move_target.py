@@ -1,7 +1,5 @@
 """When a move is given up, and when it can be aborted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The plans that return a cluster to the addresses that it had before the doctor accepted others."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address
 

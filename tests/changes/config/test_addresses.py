@@ -1,7 +1,5 @@
 """A plan is refused if corosync would bind an address that the node does not have."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """A rollout sets config_version higher than the value in any daemon or file."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A change that restarts corosync-qdevice is refused while the cluster needs the device's vote."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.config.plan.device import find_device_refusals

@@ -1,7 +1,5 @@
 """The doctor's errors before a plan, and the review of the state after it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
@@ -15,7 +13,6 @@ from corotui.changes.config.plan.services import make_service_plan
 from corotui.cli.outcome import exit_code
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Remedy, Severity
-from corotui.diagnosis.incidents import live
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.engine.approve.approval import is_dangerous, required_flags
 from corotui.engine.approve.plan_text import describe_plan
@@ -66,7 +63,7 @@ def report_of(*texts):
 @pytest.fixture
 def logs(monkeypatch):
     search = AsyncMock(return_value=report_of(FAILED_STOPS))
-    monkeypatch.setattr(live, "find_incidents", search)
+    monkeypatch.setattr("corotui.changes.config.plan.diagnosis.find_incidents", search)
     return search
 
 

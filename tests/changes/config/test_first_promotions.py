@@ -1,7 +1,5 @@
 """The risk for the data when a start lets Pacemaker promote the first instance."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.changes.config.plan.returning_data import first_promotions

@@ -1,7 +1,5 @@
 """Fake machines see neither the programs nor the files of the machine that runs the tests."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

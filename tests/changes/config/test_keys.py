@@ -1,7 +1,5 @@
 """Selecting the source of the authkey, and refusing unsafe key files."""
 
-from __future__ import annotations
-
 import re
 import secrets
 import stat

@@ -1,7 +1,5 @@
 """Moving links through temporary links: the stages, the plan, the rollback and recovery."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import Any

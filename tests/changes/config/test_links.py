@@ -1,7 +1,5 @@
 """Changing and removing links with reloads, without restarting corosync."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Removing and skipping nodes: planning from snapshots, running on fake machines, and the records in state.db."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A new node gets what its peers have: Pacemaker, SBD, DLM and the quorum device."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """New addresses for nodes that are not members: the plan, and the two rollouts."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.config.execute.moves import move_nodes

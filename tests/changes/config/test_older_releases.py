@@ -1,7 +1,5 @@
 """Rollouts with corosync 1.4 and SysV init scripts. No nodes are needed."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import subprocess

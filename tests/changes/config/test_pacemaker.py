@@ -1,7 +1,5 @@
 """Parsing a node's Pacemaker state, and the order in which Pacemaker and corosync stop and start."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.commands import ServiceManager

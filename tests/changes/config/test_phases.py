@@ -1,7 +1,5 @@
 """Several nodes stop and start in phases: Pacemaker, DLM and corosync each on all nodes before the next."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

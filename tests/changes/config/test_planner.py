@@ -1,7 +1,5 @@
 """Planning from facts and snapshots. No nodes are needed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Changes on Proxmox VE during which pmxcfs dies or hangs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Rollouts through Proxmox VE: publishing on one node, waiting for the copies, and rolling back."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """corotui reads and copies the database of pmxcfs without touching the files of the running daemon."""
 
-from __future__ import annotations
-
 import shutil
 import sqlite3
 import subprocess

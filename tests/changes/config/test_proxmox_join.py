@@ -1,7 +1,5 @@
 """The checks and the commands with which a node joins a Proxmox VE cluster."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

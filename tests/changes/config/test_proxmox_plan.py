@@ -1,7 +1,5 @@
 """Plans for Proxmox VE clusters: publishing, refusals, and pausing HA."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

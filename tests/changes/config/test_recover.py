@@ -1,7 +1,5 @@
 """Recovery of runs that were interrupted at each possible point."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

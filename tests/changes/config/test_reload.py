@@ -1,7 +1,5 @@
 """Confirming and retrying reloads."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 from typing import cast

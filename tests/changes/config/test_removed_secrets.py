@@ -1,7 +1,5 @@
 """The cluster's secrets on a node that is removed."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.config.node_secrets import NODE_SECRETS

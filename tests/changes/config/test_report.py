@@ -1,7 +1,5 @@
 """The content of a plan: steps, impact, rollback, drift and diff."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

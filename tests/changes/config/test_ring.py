@@ -1,7 +1,5 @@
 """Which nodes can be stopped without losing quorum, and when a restarted node counts as rejoined."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A rollback reports a node as restored only after it has verified the node's files and daemon."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from dataclasses import replace

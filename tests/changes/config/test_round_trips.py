@@ -1,7 +1,5 @@
 """The commands that a rollout sends to a node. Each one costs a round trip, an SSH session and a sudo."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The scripts that stage, commit and restore files, run by the local sh."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """When `start` starts Pacemaker, and what a plan reports about services without a simulation."""
 
-from __future__ import annotations
-
 from dataclasses import astuple, replace
 from itertools import chain
 from unittest.mock import Mock

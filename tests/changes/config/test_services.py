@@ -1,7 +1,5 @@
 """Start, stop, restart and key rotation, which do not change corosync.conf."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from dataclasses import replace

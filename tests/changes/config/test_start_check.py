@@ -1,7 +1,5 @@
 """A start counts only if the daemon answers, whatever the service manager has reported."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

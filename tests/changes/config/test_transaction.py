@@ -1,7 +1,5 @@
 """A rollout changes all nodes or none, wherever it fails."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

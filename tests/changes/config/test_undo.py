@@ -1,7 +1,5 @@
 """Rollback of a change that fails after its commit: which daemons are restored, and in which order."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

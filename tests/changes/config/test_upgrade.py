@@ -1,7 +1,5 @@
 """Choosing the version for an upgrade, and rolling back a node that fails to rejoin."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

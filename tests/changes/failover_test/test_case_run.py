@@ -1,7 +1,5 @@
 """How a case ends if the fence device has reported a reset that did not happen."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock, Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """Which cases a failover test runs, what it predicts for them, and when it refuses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

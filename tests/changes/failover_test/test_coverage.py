@@ -1,7 +1,5 @@
 """The last test of each row of the review."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

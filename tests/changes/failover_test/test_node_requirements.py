@@ -1,7 +1,5 @@
 """A failover test needs systemd on the nodes, and a connection that does not move with a service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

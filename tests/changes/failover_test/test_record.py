@@ -1,7 +1,5 @@
 """What the journal keeps of a failover test, and how the test and its recovery end."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The report of a failover test, and the log evidence in it."""
 
-from __future__ import annotations
-
 import asyncio
 import stat
 from dataclasses import replace

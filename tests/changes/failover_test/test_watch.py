@@ -1,7 +1,5 @@
 """The verdict of a case, from sequences of observations. The fault begins at the time 0."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

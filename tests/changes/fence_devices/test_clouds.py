@@ -1,7 +1,5 @@
 """The parameters that a node's cloud contributes to its fence device."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.fence_devices.clouds import cloud_parameters, refuse_other_instances

@@ -1,7 +1,5 @@
 """The form of a fence agent, the devices that a request results in, and the password scripts."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A node cannot be declared dead while anything shows that it runs, and no advice bypasses that."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each step of a list of remedies fails in turn. Nothing that depends on that step may follow."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 

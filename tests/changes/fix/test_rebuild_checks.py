@@ -1,7 +1,5 @@
 """The operator's rebuild command runs only on an instance that still needs the primary's data."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for running remedies on several nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Detecting an interrupted quorum device change in the journal."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Configuration changes, vote counts and refusals for a quorum device. No nodes are needed."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Verification of the quorum device's vote at the end of a rollout."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """zypper's informational exit codes in the command of `reboot --run`. The acceptance series runs the real zypper."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """The parts of a rolling reboot that need neither nodes nor Pacemaker's tools."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

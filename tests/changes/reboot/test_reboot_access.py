@@ -1,7 +1,5 @@
 """The nodes that corotui refuses to reboot, because it runs there or connects through them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The checks that stop a reboot before it harms the cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock
 

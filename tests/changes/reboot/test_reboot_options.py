@@ -1,7 +1,5 @@
 """The options --pause and --check of a reboot, and its refusal of a node without systemd."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 

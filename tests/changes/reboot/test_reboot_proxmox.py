@@ -1,7 +1,5 @@
 """The plan and the steps of a reboot on Proxmox VE, with simulated guests and HA."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import count

@@ -1,7 +1,5 @@
 """The recovery of a reboot or a failover test starts a node under the same rules as `start`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 

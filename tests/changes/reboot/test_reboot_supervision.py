@@ -1,7 +1,5 @@
 """The supervision of a reboot, which continues after a lost SSH connection."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import pytest

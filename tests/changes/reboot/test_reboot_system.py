@@ -1,7 +1,5 @@
 """The real scripts that decide whether a node needs a reboot, run on a temporary root with stand-ins for its tools."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Mixed versions of Pacemaker and corosync: the rules, and the real query with stand-ins for a node's tools."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which commands of `reboot --run` are checked in advance, and what a failed check does to the plan."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which nodes of a service are compared, and which differences are shown."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.description.comparison import ComparedNodes, compare_nodes

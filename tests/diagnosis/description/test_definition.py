@@ -1,7 +1,5 @@
 """A resource's parameters beside its agent's description, and its unit."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.reading import Unread

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from tests.support.recorded_evidence import RecordedNode, recorded_nodes

@@ -1,7 +1,5 @@
 """Which resource agents the doctor runs on the nodes. A monitor action can change a node."""
 
-from __future__ import annotations
-
 import shlex
 
 from tests.support.fake_shell import Reply, Request

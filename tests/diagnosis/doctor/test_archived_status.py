@@ -1,7 +1,5 @@
 """`doctor --from` compares the logs and corosync.conf of an archive with the status in it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

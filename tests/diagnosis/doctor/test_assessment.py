@@ -1,7 +1,5 @@
 """The links between findings, their roles and their order."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What follows from the basis of a finding, and the general rules for a program's own words."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

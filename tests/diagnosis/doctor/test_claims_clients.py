@@ -1,7 +1,5 @@
 """What the doctor says about the clients of a started service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Situations in which the evidence of a finding about the daemon or its files holds, but a bolder claim is false."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Situations in which the evidence of a network check holds, but its obvious explanation is false."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from dataclasses import replace

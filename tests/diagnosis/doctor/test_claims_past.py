@@ -1,7 +1,5 @@
 """Situations in which saved input or an earlier change fits a finding, but its certain sentence would be false."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

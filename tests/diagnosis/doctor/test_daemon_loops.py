@@ -1,7 +1,5 @@
 """corosync or Pacemaker that keeps dying, or that a job keeps restarting."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import Finding

@@ -1,7 +1,5 @@
 """Damage to the output of corosync's tools makes the answer vaguer, and never false."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

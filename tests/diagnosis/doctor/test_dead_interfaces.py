@@ -1,7 +1,5 @@
 """An address that is gone together with its interface's carrier, as systemd-networkd 257 leaves it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A decision is made only by naming it, in the command and in the console."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """When the doctor offers to declare nodes dead, and which fence devices can show that a node is off."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

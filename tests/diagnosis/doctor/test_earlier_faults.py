@@ -1,7 +1,5 @@
 """A repaired link, a fencing or an old log line is not a part of the present fault."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from unittest.mock import Mock

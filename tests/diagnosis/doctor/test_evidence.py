@@ -1,7 +1,5 @@
 """The doctor's evidence script, run on the local machine, and the parsing of its output for all releases."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The code, node, evidence and remedy that the doctor reports for each kind of fault, on three recorded nodes."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

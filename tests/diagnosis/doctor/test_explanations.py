@@ -1,7 +1,5 @@
 """The general methods of the doctor: the last error, what differs, what changed, and fixes that have failed."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A stop that fails on every node gets each starting node fenced, so the doctor offers no start."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

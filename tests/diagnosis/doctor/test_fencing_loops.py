@@ -1,7 +1,5 @@
 """Only fencings for the same resource are a fencing loop."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops

@@ -1,7 +1,5 @@
 """`doctor --from` combines the parts of an input, and puts each cause before its effects."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The fix must open the zone of the link's interface. Recorded from firewalld 2.3 with eth1 in the zone drop."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.recorded_evidence import FOLDER, RecordedNode, findings

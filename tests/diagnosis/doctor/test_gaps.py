@@ -1,7 +1,5 @@
 """The doctor concludes nothing from what a failed tool has left unread."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.gap_log import GapLog, noting_gaps

@@ -1,7 +1,5 @@
 """What remains of a diagnosis when the cluster has changed, and to which problem its step belongs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.basis import SEEN

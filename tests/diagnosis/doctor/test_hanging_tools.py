@@ -1,7 +1,5 @@
 """The doctor reports a tool that hangs on one node, and waits for it only once."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

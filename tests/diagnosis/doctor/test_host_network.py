@@ -1,7 +1,5 @@
 """Faults in a node's kernel network state, which must not be blamed on the network. Outputs are from iproute2 6.15."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import Severity

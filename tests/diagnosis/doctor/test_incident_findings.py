@@ -1,7 +1,5 @@
 """The doctor reports incidents, and uses them to explain why corosync is stopped."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """The doctor recognizes the fault of a failover test."""
 
-from __future__ import annotations
-
 from corotui.cluster.finding import Severity
 from tests.support.recorded_evidence import cut_off, findings
 

@@ -1,7 +1,5 @@
 """A cause that was diagnosed at the time explains its incident later, and no other incident."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The doctor on the recorded replies of generated cases, whose truth is known."""
 
-from __future__ import annotations
-
 import random
 import re
 import tomllib

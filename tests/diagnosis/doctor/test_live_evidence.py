@@ -1,7 +1,5 @@
 """What the daemons log and have loaded, and knet's latency. The messages are from corosync 3.1.9 and Pacemaker 3.0."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Faults on a node that have the same symptoms as packets dropped in the network."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

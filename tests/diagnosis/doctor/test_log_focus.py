@@ -1,7 +1,5 @@
 """For which diagnoses the nodes are queried for new lines."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

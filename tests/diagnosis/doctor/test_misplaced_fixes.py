@@ -1,7 +1,5 @@
 """A fix acts on the object that has failed, and not on one that a redacted or unrelated line names."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.basis import SEEN

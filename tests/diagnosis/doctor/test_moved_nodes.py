@@ -1,7 +1,5 @@
 """The doctor's steps for nodes that have moved or are gone."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The doctor's next step, on a recorded cluster whose primary is node2. Its agent is replaced by PAF."""
 
-from __future__ import annotations
-
 import html
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`doctor --from` calls a cluster healthy only if the input would have shown a failure."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from pathlib import Path
@@ -233,7 +231,9 @@ def tools(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.root
-@pytest.mark.parametrize(("tools", "first"), list(map(with_release, RELEASES, range(4))), indirect=["tools"])
+@pytest.mark.parametrize(
+    ("tools", "first"), list(map(with_release, RELEASES, range(4), strict=False)), indirect=["tools"]
+)
 async def test_damaged_output_of_the_real_crm_mon_gives_no_false_answer(tools: Tools, first: int) -> None:
     counts: Counter[str] = Counter()
     for seed in range(first, len(FAULTS), len(RELEASES)):

@@ -1,7 +1,5 @@
 """The doctor follows a failure to the units that a unit needs and to the paths that an error names."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """An error that Pacemaker logs during an orderly stop is not the reason why it is stopped."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.doctor.checks.pacemaker_daemons import logged_reason

@@ -1,7 +1,5 @@
 """A former primary without a hold, after the node that took over from it has lost power too."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The doctor's findings about Pacemaker, based on recorded crm_mon output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

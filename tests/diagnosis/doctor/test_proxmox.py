@@ -1,7 +1,5 @@
 """The doctor's diagnoses and advice for Proxmox VE."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

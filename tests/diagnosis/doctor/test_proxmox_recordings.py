@@ -1,7 +1,5 @@
 """The doctor on the replies of the real pmxcfs and pvecm. A name ends with the number of steps taken before."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

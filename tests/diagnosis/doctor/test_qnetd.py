@@ -1,7 +1,5 @@
 """The doctor's use of the qnetd host, from output recorded with corosync-qnetd 3.0 on Debian 13."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import replace

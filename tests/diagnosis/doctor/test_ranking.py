@@ -1,7 +1,5 @@
 """Ranking and merging of findings: the cause comes first and only once, and its symptoms are omitted."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import replace

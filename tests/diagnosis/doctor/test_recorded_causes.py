@@ -1,7 +1,5 @@
 """The causes that `status` and the header repeat from the monitor's diagnosis."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The doctor's fixes never overwrite correct data, merge the partitions of a split brain or wait indefinitely."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

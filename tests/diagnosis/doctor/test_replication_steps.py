@@ -1,7 +1,5 @@
 """The first step for a fault of the replication whose cause is a setting. The primary is on node2."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock

@@ -1,7 +1,5 @@
 """Reports (round trip, redaction, HTML escaping), archives of other tools, and diagnosis of a past time."""
 
-from __future__ import annotations
-
 import io
 import json
 import string

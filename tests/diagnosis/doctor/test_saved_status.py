@@ -1,7 +1,5 @@
 """Saved output of crm_mon, `pcs status` and `crm status` in the model of Pacemaker."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.doctor.saved.status.reader import read_status

@@ -1,7 +1,5 @@
 """Why a service is down or unprotected, based on replies that were recorded from Pacemaker 3.0 on practice nodes."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The doctor must not report false faults when nodes hang, respond late, return garbage or change between samples."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """An unknown message, or a result without a reason, leads to a check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

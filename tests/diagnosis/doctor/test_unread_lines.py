@@ -1,7 +1,5 @@
 """`doctor --from` accounts for each line, and keeps the outputs of different nodes and units apart."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

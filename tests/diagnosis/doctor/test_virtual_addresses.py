@@ -1,7 +1,5 @@
 """The doctor does not offer a service's address as the new address of a node."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import RollOut

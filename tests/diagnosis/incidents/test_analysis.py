@@ -1,7 +1,5 @@
 """The incident analysis on short logs. The nodes a, b and c have the IDs 1, 2 and 3."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.changes.reboot.job import HOLD_FILE

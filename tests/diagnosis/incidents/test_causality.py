@@ -1,7 +1,5 @@
 """Which events belong to one incident, and which lines are enough for a fact."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The changes and errors before an incident, and which change counts as its cause."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC
 

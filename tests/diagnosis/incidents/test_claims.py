@@ -1,7 +1,5 @@
 """Situations in which the lines of a trigger are in the logs, but a certain statement about it would be false."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.basis import SEEN

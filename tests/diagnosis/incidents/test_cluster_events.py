@@ -1,7 +1,5 @@
 """Fencings, reboots and promotions from the logs become cluster events."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

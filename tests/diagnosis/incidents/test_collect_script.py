@@ -1,7 +1,5 @@
 """collect.sh on this machine, with written log files and stand-ins for the node's tools."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Iterable

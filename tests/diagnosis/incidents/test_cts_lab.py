@@ -1,7 +1,5 @@
 """`why`, `status` and the doctor after the recorded tests of Pacemaker's `cts-lab`, and the grading itself."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import replace
 from functools import cache

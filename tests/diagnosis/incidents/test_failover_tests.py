@@ -1,7 +1,5 @@
 """Incidents that `corotui failover-test` has caused, in `why`, `watch` and the doctor."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.basis import SEEN

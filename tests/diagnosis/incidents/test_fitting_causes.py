@@ -1,7 +1,5 @@
 """A cause must fit the time of its event, the reason for a fencing, and the last start of its resource."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse

@@ -1,7 +1,5 @@
 """Collection from the nodes, on written outputs of collect.sh."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The recorded incidents in each form in which people pass on a log."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Callable, Sequence
 from dataclasses import replace

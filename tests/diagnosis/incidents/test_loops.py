@@ -1,7 +1,5 @@
 """A fault that keeps recurring is one incident."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """Faults that follow each other closely keep their own triggers, outages, errors and changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse

@@ -1,7 +1,5 @@
 """`why` and the monitor blame the same node for a lost token, and an upper bound needs evidence at both ends."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The outages of services, on short logs of the nodes a, b and c."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse

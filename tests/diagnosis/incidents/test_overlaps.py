@@ -1,7 +1,5 @@
 """Resources that ran on both sides of a split, on short logs of the nodes a, b and c."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

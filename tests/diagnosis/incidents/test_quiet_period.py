@@ -1,7 +1,5 @@
 """The quick test must never hide a failure that the search would have reported."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

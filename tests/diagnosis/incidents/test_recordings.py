@@ -4,8 +4,6 @@
 machines with real watchdog resets. The `postgresql` recordings are from `tests.bench.disturbed_changes`.
 """
 
-from __future__ import annotations
-
 import gzip
 import random
 import re

@@ -1,7 +1,5 @@
 """Tests for incident reports in Markdown and HTML."""
 
-from __future__ import annotations
-
 from html.parser import HTMLParser
 
 import pytest

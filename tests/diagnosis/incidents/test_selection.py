@@ -1,7 +1,5 @@
 """Which incident `why` explains, and which it lists."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What `why` may state about short logs of the nodes a, b and c, and how it divides them into incidents."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

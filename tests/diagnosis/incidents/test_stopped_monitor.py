@@ -1,7 +1,5 @@
 """A monitor for the role Stopped reports "not running" while all is well."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse

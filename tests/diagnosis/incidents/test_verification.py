@@ -1,7 +1,5 @@
 """The causes of the scheduler's decisions, verified with Pacemaker's real tools."""
 
-from __future__ import annotations
-
 import asyncio
 import bz2
 import json

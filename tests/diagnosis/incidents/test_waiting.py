@@ -1,7 +1,5 @@
 """An operation that timed out was waiting for something."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which kinds of line are new, and which of them a short answer shows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The new lines of saved logs and of reports."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import time

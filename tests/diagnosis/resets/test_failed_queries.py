@@ -1,7 +1,5 @@
 """Unknown is not safe. Each query fails in turn in the recorded replies of real nodes with Pacemaker, SBD and DLM."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

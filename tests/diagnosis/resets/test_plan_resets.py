@@ -1,7 +1,5 @@
 """Tests that plans name the nodes that SBD, DLM or Pacemaker would reset, and are refused for it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

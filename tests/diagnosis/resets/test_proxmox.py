@@ -1,7 +1,5 @@
 """Which watchdogs are armed, according to the status files of Proxmox VE HA."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests the stack query's script and parsers."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Resets that depend on a rare setting or state: detached resources, strict SBD and a watchdog device."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The digest of the configuration that a failover test has verified."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE

@@ -1,7 +1,5 @@
 """`review --from` uses the corosync.conf and the settings of SBD beside a CIB."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

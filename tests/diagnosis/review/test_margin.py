@@ -1,7 +1,5 @@
 """The review's proposal of a token timeout."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

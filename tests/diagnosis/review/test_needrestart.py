@@ -1,7 +1,5 @@
 """Whether needrestart restarts the cluster's daemons. The hooks are those of Debian 13 and Ubuntu 24.04."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.reading import Unread

@@ -1,7 +1,5 @@
 """Tests the outcomes and findings that a review derives from its evidence."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A probe whose own tool fails says nothing about the network. Each runs against a port of this test."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

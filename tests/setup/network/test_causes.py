@@ -1,7 +1,5 @@
 """Diagnosis of simulated faults: each fault gives one cause on the correct side, and healthy nodes are not blamed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Findings about the nodes' cloud, before a configuration exists."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_network
 

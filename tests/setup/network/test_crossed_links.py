@@ -1,7 +1,5 @@
 """Links whose packets arrive on the interface of another link."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Each network finding, tested on both sides of its condition."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Name resolution findings and the remedy that corrects /etc/hosts."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping
 from dataclasses import replace

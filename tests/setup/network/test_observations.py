@@ -1,7 +1,5 @@
 """Selection of the links and ports to probe."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 

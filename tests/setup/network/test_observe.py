@@ -1,7 +1,5 @@
 """Run the real probe programs on local loopback addresses."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Probe findings: their severity, the component at fault and the remedy commands."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

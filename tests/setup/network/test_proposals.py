@@ -4,8 +4,6 @@ An expected row is `NETWORK MARK WORDS`. The mark is 0 or 1 for a recommended li
 unusable link. The words must appear in the link's reason or notes; " ... " matches any text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

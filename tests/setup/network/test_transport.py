@@ -1,7 +1,5 @@
 """The probe sends as corosync's transports do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

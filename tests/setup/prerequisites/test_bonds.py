@@ -1,7 +1,5 @@
 """Bond modes and LACP rates under the corosync links of Proxmox VE nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.setup.prerequisites.bonds import bond_findings

@@ -1,7 +1,5 @@
 """Checks of corosync.conf that use node facts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address
 

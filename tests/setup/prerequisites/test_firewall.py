@@ -1,7 +1,5 @@
 """Evaluation of firewall rule sets in the tools' output formats, including recorded nft output."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

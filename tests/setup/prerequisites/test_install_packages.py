@@ -1,7 +1,5 @@
 """Installation commands for each distribution, run against stub package managers."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path

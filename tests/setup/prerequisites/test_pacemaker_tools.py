@@ -1,7 +1,5 @@
 """A partly installed Pacemaker gets no tick."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.model import Install

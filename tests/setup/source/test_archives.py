@@ -1,7 +1,5 @@
 """Tests for downloading release archives from local HTTP servers, both directly and with the build node's script."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import hashlib

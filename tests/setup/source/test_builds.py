@@ -1,7 +1,5 @@
 """Tests for selecting built packages for an upgrade and for parsing the packages installed on a node."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the installation pipeline, using fake nodes and prebuilt packages."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Tests for finding the cause of a failure and the missing package in a build log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for build commands and build plans."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for the release manifest and the selection of releases."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,8 +1,7 @@
 """One sshd per test module, and connections that ignore the local machine's ssh configuration."""
 
-from __future__ import annotations
-
 import os
+import subprocess
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -45,7 +44,6 @@ async def shell(factory: ConnectionFactory, sshd: Sshd) -> Shell:
 @pytest.fixture
 def agent(tmp_path: Path) -> Iterator[Path]:
     """The socket of an ssh-agent without keys."""
-    import subprocess
 
     socket = Path(os.fspath(tmp_path)) / "agent"
     process = subprocess.Popen(["ssh-agent", "-D", "-a", str(socket)], stdout=subprocess.DEVNULL)

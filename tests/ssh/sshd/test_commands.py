@@ -1,7 +1,5 @@
 """The remote shell, tested against a real sshd."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Host key verification. No credentials are sent to an untrusted host."""
 
-from __future__ import annotations
-
 import stat
 import subprocess
 from collections.abc import Iterator

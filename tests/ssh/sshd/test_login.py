@@ -1,7 +1,5 @@
 """Authentication, jump hosts, and the errors for unreachable nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

@@ -1,7 +1,6 @@
 """corotui forwards no display, agent, port, variable or terminal, even if sshd and the ssh configuration allow it."""
 
-from __future__ import annotations
-
+import asyncio
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -92,7 +91,6 @@ async def test_openssh_client_forwards_agent_and_environment_with_the_same_ssh_c
     permissive: Sshd, factory: ConnectionFactory
 ) -> None:
     """Control case: the tests above would also pass with a configuration that forwards nothing."""
-    import asyncio
 
     known = factory.known_hosts.parent
     known.mkdir(exist_ok=True)

@@ -1,7 +1,5 @@
 """corotui connects and refuses in the same cases as the real `ssh`, given the same configuration."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Commands that share one shell on a node, tested against a real sshd."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Servers that accept a connection and then stall. corotui gives up after the timeout of one stage."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """corotui's own connections read the user's known_hosts file, and never write it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.ssh.connection_factory import ConnectionFactory

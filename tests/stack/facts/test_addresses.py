@@ -1,7 +1,5 @@
 """Parsing of interfaces and routes, from recorded and handwritten tool output."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 

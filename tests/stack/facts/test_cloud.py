@@ -1,7 +1,5 @@
 """Cloud detection from the firmware, and parsing of metadata responses in their documented formats."""
 
-from __future__ import annotations
-
 import shutil
 from ipaddress import ip_network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the facts script locally under each installed shell, also on unusual systems, and convert facts to JSON."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from ipaddress import ip_address

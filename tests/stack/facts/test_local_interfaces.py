@@ -1,7 +1,5 @@
 """The interfaces of the machine that runs corotui, if that is a node."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from ipaddress import ip_address

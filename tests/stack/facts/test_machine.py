@@ -1,7 +1,5 @@
 """Parsing of complete script output, recorded on Debian 12 or written from documented formats for other systems."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Parse the state of pmxcfs, and read /etc/pve without ever waiting for a blocked process."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

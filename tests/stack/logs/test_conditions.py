@@ -1,7 +1,5 @@
 """Which logged problems have ended, for a short log and for the summary of a long one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

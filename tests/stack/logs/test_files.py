@@ -1,7 +1,5 @@
 """Tests for reading logs from files, directories, archives and standard input."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """Tests for splitting log lines of each format, and for the search for key phrases."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The ranking of unknown messages, and the selection of the lines before a failure."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from pathlib import Path

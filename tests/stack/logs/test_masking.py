@@ -1,7 +1,5 @@
 """Log lines without their values."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

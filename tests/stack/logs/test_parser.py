@@ -1,7 +1,5 @@
 """The event parser, on lines written from the format strings of each version."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.stack.logs.event_text import describe_event

@@ -1,7 +1,5 @@
 """Tests for what the reader reports about a text that it cannot restore."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

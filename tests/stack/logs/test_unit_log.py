@@ -1,7 +1,5 @@
 """The journal query for the lines of a systemd resource."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Completeness of the message dictionary, and matching of log lines to entries."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

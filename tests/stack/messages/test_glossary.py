@@ -1,7 +1,5 @@
 """The glossary, and the description of every code that corotui can produce."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

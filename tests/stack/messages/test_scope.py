@@ -1,7 +1,5 @@
 """Each pattern matches only its own program, and no routine pattern hides a failure."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

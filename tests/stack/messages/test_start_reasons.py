@@ -1,7 +1,5 @@
 """Selection of the log lines that explain why corosync failed."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Pacemaker's real tools, in each supported version. They run from the images of the practice nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

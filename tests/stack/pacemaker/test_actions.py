@@ -1,7 +1,5 @@
 """The plans of everyday actions, with the real scheduler."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from dataclasses import replace

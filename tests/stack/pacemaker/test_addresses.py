@@ -1,7 +1,5 @@
 """Addresses that a finite colocation ties to a primary, and the vendors' rules for SAP and GFS2."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """What the agent of Galera waits for, and the words for its instances."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """An update of the configuration applies only to the version that it was prepared for."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.errors import CommandError

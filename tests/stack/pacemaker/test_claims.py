@@ -1,7 +1,5 @@
 """Situations in which the evidence of a finding about a resource holds, and a bolder sentence would be false."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import Severity

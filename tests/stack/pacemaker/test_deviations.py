@@ -1,7 +1,5 @@
 """Which states of a replicated database deviate from a plan, and which actions only recover it. With the real tools."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The services and the diagnosis of a CIB, with the real tools."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import Severity

@@ -1,7 +1,5 @@
 """Why Pacemaker has not recovered a service, and whether a started one is where it belongs. Uses the real tools."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import PacemakerChange, Severity

@@ -1,7 +1,5 @@
 """Which failed fencings explain a node that is unclean now."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.stack.pacemaker.status_xml import parse_status

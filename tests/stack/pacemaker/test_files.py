@@ -1,7 +1,5 @@
 """Finding a CIB in the files that users pass, and the errors for unusable input. No tool is needed."""
 
-from __future__ import annotations
-
 import codecs
 import random
 import re

@@ -1,7 +1,5 @@
 """Option names, size limits, stored reports, JSON and metrics. No tool is needed."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

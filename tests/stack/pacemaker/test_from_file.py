@@ -1,7 +1,5 @@
 """`review --from` and `doctor --from` with a CIB and the real tools."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

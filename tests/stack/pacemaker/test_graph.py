@@ -1,7 +1,5 @@
 """The reader of transition graphs, on actions that only some releases schedule."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

@@ -1,7 +1,5 @@
 """What `status` and the doctor report about a replicated database, with the real tools."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

@@ -1,7 +1,5 @@
 """What two Pacemakers of a split cluster run together."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Plans that depend on Pacemaker's maintenance mode and fence devices, on fake machines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

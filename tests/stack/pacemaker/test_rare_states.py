@@ -1,7 +1,5 @@
 """Reasons and actions in states that last only briefly or need an unusual configuration, with the real tools."""
 
-from __future__ import annotations
-
 import re
 import time
 

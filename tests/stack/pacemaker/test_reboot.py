@@ -1,7 +1,5 @@
 """The order, the interruptions and the health checks of a rolling reboot, with Pacemaker's real scheduler."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import pytest

@@ -1,7 +1,5 @@
 """The waits of a drain end, and its standby does not outlast them."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from unittest.mock import AsyncMock

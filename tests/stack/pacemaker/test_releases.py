@@ -1,7 +1,5 @@
 """The releases that corotui calls tested are those that the tests run."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.engine.predict.prediction import release_risks

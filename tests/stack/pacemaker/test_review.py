@@ -1,7 +1,5 @@
 """The review of a CIB, with the real scheduler."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.diagnosis.review.model import Caveat, FailureOutcome, Fate, FencingMethod, Review

@@ -1,7 +1,5 @@
 """The outcome that a plan states for each service, with the real scheduler."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 

@@ -1,7 +1,5 @@
 """The actions and states that corotui reads from the real scheduler."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.cluster.finding import Severity

@@ -1,7 +1,5 @@
 """Records that stay pending although their operation has ended, as Pacemaker 2.0.5 leaves them."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -1,7 +1,5 @@
 """The fence devices of a CIB, and their host maps."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.stack.power.devices import draft_device

@@ -1,7 +1,5 @@
 """Tests for the metadata of fence agents."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.errors import UsageError, WorkError

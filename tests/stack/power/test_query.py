@@ -1,7 +1,5 @@
 """Tests for the power matrix, with the real scripts and a scripted agent."""
 
-from __future__ import annotations
-
 import hashlib
 from unittest.mock import Mock
 

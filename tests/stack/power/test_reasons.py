@@ -1,7 +1,5 @@
 """Tests for the reasons of failed fence agents. The lines are from real agents."""
 
-from __future__ import annotations
-
 import pytest
 
 from corotui.stack.power.calls import AgentCall

@@ -1,7 +1,5 @@
 """Tests for the table of a power matrix."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

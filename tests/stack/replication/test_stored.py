@@ -1,7 +1,5 @@
 """The state of PostgreSQL's files, the repair that it needs, and what a promotion without the others can lose."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The values that the details of a service show, from the recorded replies."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

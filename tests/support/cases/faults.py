@@ -1,7 +1,5 @@
 """The faults and the harmless oddities of generated cases, each with the findings that are true of it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

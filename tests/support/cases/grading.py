@@ -1,7 +1,5 @@
 """Compares the JSON output of `doctor` and `status` with the truth of a case. The same rules apply to every release."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The replies of the real Proxmox VE to `doctor`, in the situations of `tests.bench.proxmox_recovery`."""
 
-from __future__ import annotations
-
 import json
 import lzma
 import re

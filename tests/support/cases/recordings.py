@@ -1,7 +1,5 @@
 """A recorded case: its scenario, its truth, and what the nodes have replied."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Records the nodes' raw replies to a command, with their times and errors, and runs the command on them again."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

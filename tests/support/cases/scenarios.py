@@ -1,7 +1,5 @@
 """Chooses a cluster, its faults and its oddities from a seed. Pure."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Shows a recorded case in the console, and reads the sentences of a screen."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Builds the practice cluster of a scenario, causes its faults, and records the result. Needs root."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """What corosync's tools, crm_mon and a client see. Nothing here uses corotui's own queries or parsers."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import time

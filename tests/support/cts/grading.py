@@ -4,8 +4,6 @@ A statement is false only if neither an action nor the journals support it. So a
 overloaded host has really caused may be reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import lru_cache

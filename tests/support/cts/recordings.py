@@ -4,8 +4,6 @@ The replies to successive commands repeat the same hour of logs. So a file has e
 ranges of line numbers. A step is one line of JSON, which lets a run that is interrupted keep its finished steps.
 """
 
-from __future__ import annotations
-
 import bz2
 import json
 import lzma

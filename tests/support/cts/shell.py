@@ -1,7 +1,5 @@
 """The suite's only way to run a command. It reaches the practice nodes, and never this machine or another host."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterable

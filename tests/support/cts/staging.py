@@ -1,7 +1,5 @@
 """Builds a practice cluster for `cts-lab`, runs its tests, and records what the nodes reply after each. Needs root."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Checks the incidents of `why --json` against the truth of a run of `cts-lab`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Only Debian 13 has these packages, so its suite also drives the nodes of Debian 
 installed. The suite's audits are left out, because they can restart journald.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import subprocess

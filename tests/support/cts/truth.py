@@ -1,7 +1,5 @@
 """What really happened: the suite's actions, and their results in the journals. It uses no code of corotui."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence

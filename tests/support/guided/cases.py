@@ -1,7 +1,5 @@
 """The factors of a guided set-up, and the result that each combination must have."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple

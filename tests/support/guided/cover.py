@@ -1,7 +1,5 @@
 """Select few cases that together exercise every possible pair of factor values."""
 
-from __future__ import annotations
-
 import random
 from itertools import combinations, product
 

@@ -1,7 +1,5 @@
 """An operator who makes the choices of a case, and otherwise only takes the action that the screen offers."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Follow a set-up over SSH, kill the SSH client at given moments, and continue in a new session."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 import time

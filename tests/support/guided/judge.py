@@ -1,7 +1,5 @@
 """Evaluate the end of a run. The nodes are queried with corosync's own tools, and without corotui's parsers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

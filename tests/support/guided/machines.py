@@ -1,7 +1,5 @@
 """Start the machines of a case: nodes without corosync, their networks and their apt repository."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The networks of a case. SSH uses eth0, and the cluster's links use eth1 and eth2."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 

@@ -1,7 +1,5 @@
 """Put the obstacle of a case on its machines, on their switch, or on the server of the archives."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Run one case from an empty directory to its result."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from contextlib import chdir

@@ -1,7 +1,5 @@
 """Read the set-up from the console's screen, as an operator does."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable
@@ -91,7 +89,7 @@ class SetupScreen:
         try:
             threads = Path(f"/proc/{self.ui.process.pid}/task").iterdir()
             return any(") S " not in (thread / "stat").read_text() for thread in threads)
-        except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+        except FileNotFoundError, ProcessLookupError:  # a thread has just ended
             return True
 
     def fill_form(self, key: str, *values: str) -> None:

@@ -1,7 +1,5 @@
 """The software that the cases install. Each release is built once, and is also offered by an apt repository."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The selection of the benchmark's cases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from tests.support.guided.cases import Case

@@ -3,8 +3,6 @@
 Each cluster has a promotable Redis with its address, nginx as a systemd resource, and no fencing.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """An operator's tasks on an inherited cluster. Each compares corotui's word with crm_mon and with a client."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 from xml.etree import ElementTree as ET

@@ -1,7 +1,5 @@
 """Node faults to inject during a rollout, and how to remove them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

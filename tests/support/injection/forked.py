@@ -1,7 +1,5 @@
 """Run `apply` and `recover` in forked processes, so that a round does not have to start Python or gather facts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

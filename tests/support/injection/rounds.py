@@ -1,7 +1,5 @@
 """One round of fault injection: disrupt a rollout at a selected command, run `recover`, and check the nodes."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import time

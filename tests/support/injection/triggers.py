@@ -1,7 +1,5 @@
 """Connections that inject a fault at a selected command, such as killing this process or disrupting a node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """Keep a monitor attached to practice nodes while a test changes them, as an operator's open console would be."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Repackage the distribution's files as corotui's own packages, to test upgrades without compiling."""
 
-from __future__ import annotations
-
 import hashlib
 import platform
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run corotui commands against practice nodes, and read their JSON output and the state of the nodes."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """Drives a console through its steps with key presses."""
 
-from __future__ import annotations
-
 from tests.support.terminal import Terminal
 
 MOST_KEYS = 20

@@ -1,7 +1,5 @@
 """Collect evidence about the database of a practice cluster without corotui and without SSH."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A PostgreSQL practice cluster on which changes run one at a time, each from a healthy state."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Disasters for a PostgreSQL practice cluster with BMCs and without the automatic repair."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -12,8 +12,6 @@ A package is written as `NAME [VERSION] [needs:NAME] [same:NAME] [provides:NAME]
 `same` requires the package's own version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

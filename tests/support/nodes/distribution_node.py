@@ -1,7 +1,5 @@
 """Make a practice node of Debian unstable, which has all package managers, act as another distribution."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from shlex import quote
 

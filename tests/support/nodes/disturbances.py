@@ -3,8 +3,6 @@
 Only the last message comes from corotui. All other evidence is from the nodes' journals, the client and the database.
 """
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The corosync package starts the daemon that Debian installed, so the node can fo
 repositories are served over HTTP, because dnf treats downloaded files differently from local ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.practice import PracticeCluster, execute

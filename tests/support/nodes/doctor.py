@@ -1,7 +1,5 @@
 """Run the doctor against a practice cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

@@ -4,8 +4,6 @@ fence_aws always tries to read the metadata service before it switches the power
 refuses that, and no packet is sent. corotui's own query gets its answers from a stand-in for curl.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -4,8 +4,6 @@ Usage: ec2_emulator.py ADDRESS SETTINGS_FILE. This runs with moto on its path, a
 {"switches": {NODE: SCRIPT}, "policies": {USER: POLICY}} from the file, and prints its port, instances and keys as JSON.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Set up fencing on practice nodes with BMCs, run `corotui failover-test`, and look for what it leaves behind."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

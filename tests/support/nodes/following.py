@@ -1,7 +1,5 @@
 """An operator who knows nothing, and only does what the doctor's next step says."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A power cut of all nodes of a Galera cluster, after which an operator only follows the doctor."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from dataclasses import replace

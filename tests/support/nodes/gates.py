@@ -1,7 +1,5 @@
 """Block a program on a practice node until the test releases it, so that tests do not depend on timing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import Enum

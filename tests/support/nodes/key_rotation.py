@@ -1,7 +1,5 @@
 """A service that a job breaks in a way that no check of the doctor knows, for the pictures of the new log lines."""
 
-from __future__ import annotations
-
 from corotui.practice.model import PracticeCluster
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside

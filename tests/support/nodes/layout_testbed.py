@@ -1,7 +1,5 @@
 """A practice cluster that runs the resources of a simulated cluster, and logs what their agents do."""
 
-from __future__ import annotations
-
 import re
 import time
 from xml.etree import ElementTree as ET

@@ -1,7 +1,5 @@
 """Changes nodes for good, and follows the doctor as an operator who knows only what has happened to the machines."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Run `corotui apply` concurrently from two cluster directories and check the resulting state of the nodes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import signal

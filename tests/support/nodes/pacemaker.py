@@ -1,7 +1,5 @@
 """Read the state of Pacemaker on practice nodes with crm_mon."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from xml.etree import ElementTree as ET

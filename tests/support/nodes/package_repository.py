@@ -1,7 +1,5 @@
 """A local apt repository on each practice node that offers Debian's corosync packages under another version."""
 
-from __future__ import annotations
-
 import shlex
 
 from corotui.practice import PracticeCluster

@@ -13,8 +13,6 @@ Unlike the real one, it does not block writes between a network failure and the 
 the reboot of a node. `pvecm` has only `status` and `expected`. No HA daemon or watchdog runs.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

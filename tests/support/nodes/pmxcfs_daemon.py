@@ -6,8 +6,6 @@ It runs until standard input is closed. On each node it mirrors the main process
 appears when that process starts, blocks while it is stopped by a signal, and breaks when it is killed.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select
@@ -109,7 +107,7 @@ class NodeFollower:
         assert self.server is not None
         try:
             self.server.handle_request()
-        except (BlockingIOError, FileNotFoundError):  # the request was withdrawn
+        except BlockingIOError, FileNotFoundError:  # the request was withdrawn
             return
         except OSError:  # unmounted
             self.close_mount()

@@ -1,7 +1,5 @@
 """The FUSE protocol of the pmxcfs stand-in (linux/fuse.h). pmxcfs_model.py has the behavior."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """The behavior of the pmxcfs stand-in: a database per node, the process group, quorum, locks and corosync.conf."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

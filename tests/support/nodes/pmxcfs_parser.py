@@ -1,7 +1,5 @@
 """Read corosync.conf as pvecm does, as a stream of words. It shares no code with corotui's line-based checks."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@ The cluster has a promotable clone with synchronous replication, a virtual IP on
 keeps the database off nodes that cannot ping the gateway.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

@@ -1,7 +1,5 @@
 """Observe, break and repair the database of a practice cluster that was started with `postgresql=True`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Start practice clusters for tests, and clean up the clusters of killed test runs."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """A cluster of the real Proxmox VE on practice nodes, and an operator who follows the doctor and the manual."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Callable

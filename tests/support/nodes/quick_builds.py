@@ -3,8 +3,6 @@
 The tests verify that the packages build, install and form a cluster. They do not need optimized programs.
 """
 
-from __future__ import annotations
-
 from corotui.practice import PracticeCluster
 from corotui.setup.source.build_user import BUILD_FOLDER
 from tests.support.nodes.ring_setup import inside

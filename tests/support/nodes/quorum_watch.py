@@ -3,8 +3,6 @@
 The monitor follows corosync's notifications, because polling costs the daemon 25 ms of CPU time per query.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

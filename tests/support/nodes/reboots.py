@@ -1,7 +1,5 @@
 """Run `corotui reboot` on practice nodes, and observe the nodes without corotui."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

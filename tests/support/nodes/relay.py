@@ -1,7 +1,5 @@
 """Relays on the loopback interface that delay the SSH traffic to practice nodes."""
 
-from __future__ import annotations
-
 import queue
 import socket
 import threading

@@ -5,8 +5,6 @@ The result is what a user gets by default. If one of those archives cannot be do
 release that can be downloaded together with its libraries, and the test run shows a warning.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import subprocess

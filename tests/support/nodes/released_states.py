@@ -8,8 +8,6 @@ The nodes must have corosync installed but not configured. The recordings contai
 the kernel version, so all three get neutral values. No key of the practice cluster is copied.
 """
 
-from __future__ import annotations
-
 import json
 import platform
 import shutil

@@ -1,7 +1,5 @@
 """Short, timed faults of the ring on practice nodes, and the token losses that corosync itself has logged."""
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import dataclass

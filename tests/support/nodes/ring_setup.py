@@ -1,7 +1,5 @@
 """Form a cluster on practice nodes without corotui, for tests that only need a running cluster."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from concurrent.futures import ThreadPoolExecutor

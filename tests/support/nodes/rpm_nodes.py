@@ -5,8 +5,6 @@ and the RPM database. The base system is still Debian. One empty RPM represents 
 names of -devel packages. RHEL's scriptlet macros, such as systemd_post, are missing.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from corotui.practice import PracticeCluster, execute

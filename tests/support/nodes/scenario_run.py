@@ -1,7 +1,5 @@
 """Runs a scenario of the simulation on practice nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import multiprocessing

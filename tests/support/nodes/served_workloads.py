@@ -1,7 +1,5 @@
 """Real servers on one practice node, with faults that Pacemaker does not notice."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from corotui.monitor.services import check_examples

@@ -1,7 +1,5 @@
 """Open shells to practice nodes, and run remedies on them as a rollout would."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 

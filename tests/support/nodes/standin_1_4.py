@@ -9,8 +9,6 @@ unless `mark_as_left` is called. The exit codes are also the recorded ones: a su
 corosync-cfgtool returns 0 for an unknown option.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from corotui.practice import PracticeCluster

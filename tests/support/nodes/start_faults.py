@@ -1,7 +1,5 @@
 """Make corosync fail to start on a practice node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Find the host resources of a practice cluster, to test that none are left behind."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

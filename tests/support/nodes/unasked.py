@@ -1,7 +1,5 @@
 """Causes a fault under an open console, and waits for its cause without pressing a key."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Replicated databases on Pacemaker practice nodes: their set-up, a client, and ways to break their replication."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import threading

@@ -1,17 +1,13 @@
 """A real console that stays open while a script causes faults."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import TypeVar
 
 from tests.support.terminal import Terminal
 
-_T = TypeVar("_T")
 _FRAME = 0.05  # seconds without output after which a frame is complete
 
 
@@ -46,7 +42,7 @@ class OpenConsole:
             self._terminal.hang_up()
             self._terminal = None
 
-    def during(self, work: Callable[[], _T]) -> _T:
+    def during[T](self, work: Callable[[], T]) -> T:
         def is_done() -> bool:
             self._note_frame()
             return result.done()

@@ -1,7 +1,5 @@
 """Compares what the views say about each past fault with what the observers have seen."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

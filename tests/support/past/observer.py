@@ -1,7 +1,5 @@
 """An observer on each node that notes what votequorum reports, and whether the service runs. It uses no log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """A recorded series of faults that are over: the observers' notes, the console's history, and the nodes' replies."""
 
-from __future__ import annotations
-
 import base64
 import json
 import lzma

@@ -1,7 +1,5 @@
 """Chooses three faults that follow each other, who watches them, and what spoils the logs. Pure."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Causes and ends the faults of a scenario while a console is open, suspended or closed. Needs root."""
 
-from __future__ import annotations
-
 import base64
 import os
 import signal

@@ -8,8 +8,6 @@ At the end it runs the checks on them again, and writes the most specific input 
 tests/support/released_replay.py runs a later version's checks on these inputs.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import lzma

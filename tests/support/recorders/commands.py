@@ -7,8 +7,6 @@ commands printed, including the keys of maps, with the types of its values) and 
 the release refused, and the largest ones that it accepted).
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -3,8 +3,6 @@
 cd RELEASE_TREE; PYTHONPATH=. python -P CHECKOUT/tests/support/recorders/flags.py CHECKOUT/tests/released/VERSION
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import io

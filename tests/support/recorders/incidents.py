@@ -3,8 +3,6 @@
 cd RELEASE_TREE; PYTHONPATH=. python -P CHECKOUT/tests/support/recorders/incidents.py CHECKOUT/tests/released/VERSION
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import sys

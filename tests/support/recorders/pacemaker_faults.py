@@ -4,8 +4,6 @@ Usage: `python -m tests.support.recorders.pacemaker_faults DIRECTORY NAME`. test
 replays the recordings. They contain the complete CIB, so record only practice clusters.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import sys

@@ -3,8 +3,6 @@
 Run `python -m tests.support.recorders.resource_states` as root. No daemon is needed.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Runs plans through the approval gate without an operator."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 
@@ -10,14 +8,14 @@ from corotui.changes.config.execute import recovery, transaction
 from corotui.changes.config.model import Plan
 from corotui.cluster.events import EventSink
 from corotui.directory.directory import Directory
-from corotui.engine.approve.approval import Approved, P, approve
+from corotui.engine.approve.approval import Approved, ChangePlan, approve
 from corotui.engine.approve.overrides import Overrides
 from corotui.engine.approve.refusal import Override
 from corotui.engine.outcome import Outcome
 from corotui.ssh.fanout import Shells
 
 
-def with_flags(plan: P, allow: Collection[Override] = ()) -> Approved[P]:
+def with_flags[P: ChangePlan](plan: P, allow: Collection[Override] = ()) -> Approved[P]:
     """Approve a plan as --yes and the given --allow-* flags do."""
     return approve(plan, Overrides(frozenset(allow)), prompted=False)
 

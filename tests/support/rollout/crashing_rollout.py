@@ -3,8 +3,6 @@
 python -m tests.support.rollout.crashing_rollout FOLDER STEP STATE NODE
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -3,8 +3,6 @@
 python -m tests.support.rollout.crashing_workflow FOLDER STEP STATE NODE remove|restore WHAT
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A pmxcfs for fake machines: one directory that they share as /etc/pve, and that can fail on any of them."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Mapping

@@ -4,8 +4,6 @@ Each query of the manager's status is one round of HA. As in pve-ha-manager 5.2,
 maintenance mode before its guests leave, a failed migration is repeated, and the master keeps its watchdog.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field

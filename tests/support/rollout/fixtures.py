@@ -1,7 +1,5 @@
 """Three machines and a cluster directory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Fake machines run the scripts that stop, start and remove Pacemaker's nodes, whi
 Use the simulated cluster for anything that depends on the scheduler.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import AsyncMock
 

@@ -3,8 +3,6 @@
 They can fail at an exact point on an exact node, which practice nodes cannot do on demand.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Builds plans with the real planner, from test snapshots or from fake machines."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address

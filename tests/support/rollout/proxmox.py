@@ -1,7 +1,5 @@
 """Snapshots and plan inputs of a Proxmox VE cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Cluster states with one vote for each node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

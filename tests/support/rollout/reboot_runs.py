@@ -1,7 +1,5 @@
 """A reboot in progress without a journal or locks, for tests of single steps."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock, Mock
 
 from corotui.changes.reboot.model import RebootPlan, RebootRequest

@@ -1,7 +1,5 @@
 """The plan that removes a fake machine."""
 
-from __future__ import annotations
-
 from corotui.changes.config.members import MemberRecord, MemberRequest, MemberState
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.planner import plan_rollout

@@ -1,7 +1,5 @@
 """Makes the daemons of fake machines report a config_version, which a reload updates on all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from corotui.conf.document import config_version, parse

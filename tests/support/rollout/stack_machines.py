@@ -1,7 +1,5 @@
 """Fake machines with Pacemaker, SBD, DLM and a quorum device. No daemon is real, and no watchdog is ever opened."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.fake_shell import Reply, Request

@@ -1,7 +1,5 @@
 """Fake machines whose cluster counts one vote for each running node."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

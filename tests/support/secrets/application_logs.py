@@ -1,7 +1,5 @@
 """Invented messages of applications, each with its values and the words that show the kind of the error."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

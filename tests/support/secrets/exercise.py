@@ -1,7 +1,5 @@
 """Runs commands and the console like an operator, typing the sudo password and the key's passphrase."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.support.nodes.console_driver import wait_until_idle

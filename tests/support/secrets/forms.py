@@ -1,7 +1,5 @@
 """The encodings in which a secret could leak, and a search for all of them."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Practice nodes and an operator's home directory with planted secrets, and the files left there after a run."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

@@ -1,7 +1,5 @@
 """The ways in which a password appears in a log line. In each, "§" stands for the password."""
 
-from __future__ import annotations
-
 SPELLINGS = r"""
 PGPASSWORD=§ psql -U repl -p 5432
 env MYSQL_PWD='§' mysqladmin ping

@@ -1,7 +1,5 @@
 """The search finds complete and partial secrets in every encoding, without false positives."""
 
-from __future__ import annotations
-
 import base64
 import json
 import secrets

@@ -1,7 +1,5 @@
 """Records the command lines and environments of all local processes, including those on practice nodes."""
 
-from __future__ import annotations
-
 import os
 import threading
 

@@ -1,7 +1,5 @@
 """Replays the commands of a recorded step, and reduces each view to the codes and nodes that it reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The faults of a sequence, each with the findings and the triggers that are true of it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from tests.support.cases.faults import FAULTS, REPEAT, CaseFault, Reach

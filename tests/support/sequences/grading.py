@@ -1,7 +1,5 @@
 """Checks the two properties of a sequence, and the agreement of the views, for each of its faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

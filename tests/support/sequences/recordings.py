@@ -1,7 +1,5 @@
 """A recorded sequence: what was true, what the console has shown and stored, and what the nodes have replied."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Chooses a cluster and 20 faults in a row from a seed. Pure."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Causes and repairs the faults of a sequence on one practice cluster, while a console is open. Needs root."""
 
-from __future__ import annotations
-
 import multiprocessing
 import time
 from collections.abc import Callable, Iterator
@@ -77,7 +75,7 @@ def repair(practice: PracticeCluster, stack: Stack) -> None:
             if stack is not Stack.PLAIN:
                 running_resources(practice, names[0], names)
                 inside(practice, names[0], "crm_resource --cleanup; crm_resource --wait")
-        except (CorotuiError, AssertionError, SyntaxError):  # the last is for the XML of a crm_mon that has failed
+        except CorotuiError, AssertionError, SyntaxError:  # the last is for the XML of a crm_mon that has failed
             if not attempts_left:
                 raise
         else:

@@ -1,7 +1,5 @@
 """The resource agents. Promotion scores follow PAF 2.3 (pgsqlms) and Pacemaker's Stateful."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from tests.support.simulation.cib import Action, SimulatedCib

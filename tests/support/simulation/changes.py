@@ -1,7 +1,5 @@
 """The changes that are explored, and how the true state shows whether each has been made."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The simulated CIB. Operations are recorded as Pacemaker 2.1 does it (pcmk__create_history_xml)."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass, field
 from functools import lru_cache

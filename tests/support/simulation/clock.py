@@ -1,7 +1,5 @@
 """Virtual time. The cluster has its own queue of events, because it outlives each command's event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import signal

@@ -1,7 +1,5 @@
 """The true state of a simulated cluster: power, daemons, membership, and what clients experience."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """corotui's SSH connections to the simulated nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import AsyncIterator, Iterable

@@ -1,7 +1,5 @@
 """Pacemaker's controller, executor and fencer. They carry out the transitions that the real scheduler computes."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

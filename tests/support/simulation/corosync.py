@@ -1,7 +1,5 @@
 """Membership and quorum, by the rules of votequorum(5) and corosync-qdevice(8). Uses none of corotui's predictions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 

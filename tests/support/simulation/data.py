@@ -1,7 +1,5 @@
 """The files of a simulated PostgreSQL instance, and which writes they contain. Uses none of corotui's comparisons."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 RUNNING = "running"

@@ -1,7 +1,5 @@
 """What can go wrong during a change, and how an operator repairs it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

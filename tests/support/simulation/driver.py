@@ -1,7 +1,5 @@
 """Lets a test run its own commands on a simulated cluster, and interfere with them in ways that no scenario has."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -4,8 +4,6 @@ The name of an emergency is LAYOUT/FAULT,FAULT…, optionally followed by /QUERY
 With #N after it, only its Nth call does.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """Derives scenarios from seeds, and from the requests that a change makes if nothing disturbs it."""
 
-from __future__ import annotations
-
 import bisect
 import random
 import tempfile

@@ -1,7 +1,5 @@
 """Finds the calls to a daemon for which the guard was not asked."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -3,8 +3,6 @@
 Disturbances cause harm too. To find the cause, a copy of the cluster runs on with and without what corotui did.
 """
 
-from __future__ import annotations
-
 import math
 import pickle
 from collections import Counter

@@ -1,7 +1,5 @@
 """The simulated clusters."""
 
-from __future__ import annotations
-
 import pickle
 import re
 from dataclasses import dataclass, field, replace

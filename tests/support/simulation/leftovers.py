@@ -1,7 +1,5 @@
 """What a change has left on the true cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

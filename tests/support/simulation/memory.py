@@ -1,7 +1,5 @@
 """Remembers the results of real programs. Thousands of runs pass through the same states of a cluster."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import pickle

@@ -1,7 +1,5 @@
 """The true state of one simulated machine."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 

@@ -1,7 +1,5 @@
 """Carries out the calls that the sandbox has recorded. A call continues if corotui is killed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime

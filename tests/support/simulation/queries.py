@@ -1,7 +1,5 @@
 """The replies to corotui's queries of daemons, in the formats that tests/fixtures/ has recorded."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

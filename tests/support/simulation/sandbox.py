@@ -4,8 +4,6 @@ The code runs in its own namespaces, and sees only those files and the programs 
 that would change a daemon is a stub that records its call, and the simulation then carries the call out.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

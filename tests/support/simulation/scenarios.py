@@ -1,7 +1,5 @@
 """A scenario: one change on one cluster, its disturbances and its recovery. Its name reproduces it."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from dataclasses import dataclass

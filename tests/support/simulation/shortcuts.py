@@ -1,7 +1,5 @@
 """Saves the work that a command repeats hundreds of times, and whose result no disturbance can change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import lru_cache
 

@@ -1,7 +1,5 @@
 """The results that the simulation keeps between runs."""
 
-from __future__ import annotations
-
 import sqlite3
 from types import SimpleNamespace
 from unittest.mock import Mock

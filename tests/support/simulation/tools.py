@@ -4,8 +4,6 @@ The scheduler needs only the order of operations. Times and counters are therefo
 that equal states have one remembered result.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import tempfile

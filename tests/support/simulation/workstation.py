@@ -1,7 +1,5 @@
 """Runs real command lines against a simulated cluster, and records what each has announced and done."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """A fake node that answers commands by rules, to simulate failures that are hard to produce on real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """A local HTTP server that serves release archives to builds."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Connections to a test sshd, isolated from the local machine's ssh configuration."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

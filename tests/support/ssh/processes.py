@@ -1,7 +1,5 @@
 """Finds local processes by their command line."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

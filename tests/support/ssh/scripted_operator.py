@@ -1,7 +1,5 @@
 """A simulated operator that gives scripted answers and records the prompts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Contract tests that every Shell must pass. They run against both sshd and the local shell."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -1,7 +1,5 @@
 """A real sshd on a free loopback port, with all its files in its own directory."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Compares a run in which a program is broken with the undisturbed run."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """The sweep of the monitor. It follows changes as they happen, so it runs in real time, many monitors side by side."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import time

@@ -4,8 +4,6 @@ The daemons of the node keep the real programs. Each reply is remembered, and th
 thousands of runs see the same cluster.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import subprocess

@@ -1,7 +1,5 @@
 """The exceptions from the sweep's rules. A program that is not listed here is held to all of them."""
 
-from __future__ import annotations
-
 LOGIN = frozenset({"env", "sh", "timeout"})
 """Every command starts with these. If one is broken, the node cannot be queried, and cannot say why."""
 NOT_SWEPT = frozenset({"sh"})

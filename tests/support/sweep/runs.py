@@ -1,7 +1,5 @@
 """Runs one command in virtual time, on the replies of swept nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """The clusters of the sweep, their states, and the commands that are tried in each."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Traces the programs that each command runs, breaks each in turn, and collects the violations."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import random

@@ -1,7 +1,5 @@
 """Run corotui's changes against the guests, and observe which guests are reset."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Form clusters with Pacemaker, SBD and DLM in the guests. This does not use corotui."""
 
-from __future__ import annotations
-
 import secrets
 import shutil
 from collections.abc import Sequence

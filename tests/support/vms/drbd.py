@@ -1,7 +1,5 @@
 """Two guests with ocf:linbit:drbd and a writing client. DRBD has no fencing policy, so nothing bans a stale node."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from pathlib import Path

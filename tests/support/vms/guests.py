@@ -4,8 +4,6 @@ The guests share one network, which consists of Unix sockets in a private direct
 only through one loopback port for SSH, and `restrict=on` keeps the guests from reaching anything else.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 The practice image itself is not changed. Nothing is started during the build, and no cluster service is enabled.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import shutil

@@ -1,7 +1,5 @@
 """Faults that make SBD or DLM reset guests, each with what really happens."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Record what the nodes reply while corotui plans a change, and plan the change again from such a recording."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

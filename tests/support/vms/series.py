@@ -1,7 +1,5 @@
 """The changes that are observed in the guests. Each action of a series starts in the state that the one before left."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from tests.support.vms.actions import Action, add_device_manually, kill_apply, offer_upgrade, set_token

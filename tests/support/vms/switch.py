@@ -1,7 +1,5 @@
 """`python switch.py SOCKET PEER...`: forward Ethernet frames between the Unix datagram sockets of the guests."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

@@ -4,8 +4,6 @@ Removed nodes are stopped first, and their files are renamed. Between steps, cor
 The operations on a single node are in `node/service.py`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Keeps an existing quorum device voting through a rollout: restarts corosync-qdevice, and verifies the vote."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 An earlier entry in the CIB would describe a node that Pacemaker has never seen, and would have to fence.
 """
 
-from __future__ import annotations
-
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.engine.nodes.node_plan import NodePlan
 from corotui.engine.observe.settling import IDLE_LIMIT, PAUSE

@@ -1,7 +1,5 @@
 """Stages, tests, commits, verifies and restores the files of a rollout on all nodes."""
 
-from __future__ import annotations
-
 import base64
 import re
 from dataclasses import replace

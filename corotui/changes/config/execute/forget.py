@@ -1,7 +1,5 @@
 """Abandons an interrupted change that can be neither finished nor rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

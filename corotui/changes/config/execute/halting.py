@@ -1,7 +1,5 @@
 """Reacts to a deviation: brings back the nodes that the change has taken down, and waits for Pacemaker's recovery."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

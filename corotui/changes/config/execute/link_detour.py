@@ -4,8 +4,6 @@ A link is removed only after its replacement has connected all nodes. The journa
 continues or rolls back from there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

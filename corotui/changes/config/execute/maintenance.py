@@ -6,8 +6,6 @@ therefore ends only when every node has rejoined and a simulation shows that not
 for the recovery of what has failed meanwhile. Until then, the journal keeps the run open for `recover`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace

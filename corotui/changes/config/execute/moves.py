@@ -1,7 +1,5 @@
 """Changes links or absent nodes in two rollouts: the first removes them, and the second adds them again."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Gives new nodes the packages, files and units that the members have, and rolls these changes back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.changes.config.execute.daemons import nodes_to_restore

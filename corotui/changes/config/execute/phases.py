@@ -5,8 +5,6 @@ runs resources, which gets it reset under SBD and blocks DLM. Pacemaker starts o
 because it fences the nodes that it has not seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from corotui.changes.config.execute.fence_standby import joins_in_standby, set_standby

@@ -1,7 +1,5 @@
 """Finishes or rolls back an interrupted change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Deletes the cluster's secrets on the nodes that a rollout has removed, and reports those that remain."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

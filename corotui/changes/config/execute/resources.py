@@ -1,7 +1,5 @@
 """Deletes removed nodes from Pacemaker, and announces addresses again after a split."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

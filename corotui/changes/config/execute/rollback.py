@@ -1,7 +1,5 @@
 """Rolls back a rollout, and describes the state that the nodes are left in."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Verifies on every node that a rollback has restored the files and the daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

@@ -1,11 +1,8 @@
 """A rollout in progress: runs each step on the nodes in parallel, and journals and reports the progress."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import field
-from typing import TypeVar
 
 from corotui.changes.config.members import LeavingNode
 from corotui.changes.config.model import Plan
@@ -41,9 +38,6 @@ from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock
 from corotui.ssh.shell import Shell
-
-T = TypeVar("T")
-N = TypeVar("N", NodePlan, LeavingNode)
 
 _LOG_MARGIN = 0.5
 """Extra seconds of log to read, which allow for the delay before the node runs the log query."""
@@ -219,7 +213,7 @@ class RolloutRun(JournaledRun):
         self.report_step(step, ProgressState.FAILED if results.failed else ProgressState.DONE)
         return results
 
-    async def run_part_on_nodes(
+    async def run_part_on_nodes[N: (NodePlan, LeavingNode)](
         self,
         step: str,
         nodes: Sequence[N],
@@ -235,7 +229,7 @@ class RolloutRun(JournaledRun):
 
         return await self.on_nodes(step, by_name, on_node, limit)
 
-    async def run_on_nodes_quietly(
+    async def run_on_nodes_quietly[T, N: (NodePlan, LeavingNode)](
         self, nodes: Sequence[N], operation: Callable[[N, Shell], Awaitable[T]]
     ) -> NodeResults[T]:
         """Run an operation on these nodes in parallel, without reporting progress."""

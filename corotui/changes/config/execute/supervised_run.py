@@ -1,7 +1,5 @@
 """Runs a change under supervision, ends its maintenance mode, and reports the state in which it leaves the services."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs an approved plan as a transaction, so that either all nodes are changed or none are."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -211,7 +209,7 @@ async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
     run.note(f"{failed.what} Running the doctor to find the cause.")
     try:
         findings = await run.diagnose(run.shells)
-    except (CorotuiError, ExceptionGroup):
+    except CorotuiError, ExceptionGroup:
         return failed
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
     reasons = []

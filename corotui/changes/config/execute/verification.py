@@ -1,7 +1,5 @@
 """Compares the placement, roles and fence history after a change with what its plan announced."""
 
-from __future__ import annotations
-
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.execute.waiting import observations, pacemaker_nodes
 from corotui.engine.observe import settling

@@ -1,7 +1,5 @@
 """Observes Pacemaker between the steps of a rollout."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Names the links that are down before a change, which the change then does not wait for. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Chooses the config_version of a new corosync.conf. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ settings at startup. corosync applies a new `timeout` immediately, so a daemon t
 loses its vote between polls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.changes.config.model import Plan, PlanStep

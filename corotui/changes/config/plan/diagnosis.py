@@ -4,12 +4,9 @@ The checks run on what the plan has read. Only the start of a stopped Pacemaker 
 stores no failure on disk, so only the logs show why its last run has ended.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from corotui.changes.config.model import Plan
 from corotui.cluster.commands import command
@@ -21,9 +18,12 @@ from corotui.engine.predict.resets import pacemaker_starts, stack_of
 from corotui.errors import CorotuiError, known_errors
 from corotui.monitor.model import NodeView
 from corotui.ssh.fanout import Shells
-
-if TYPE_CHECKING:
-    from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+lazy from corotui.diagnosis.doctor.advise.planned_steps import PlannedSteps, errors_against
+lazy from corotui.diagnosis.doctor.assess.incidents import RECENT
+lazy from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
+lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+lazy from corotui.diagnosis.incidents.live import find_incidents
+lazy from corotui.diagnosis.incidents.model import IncidentReport
 
 _LOG_TIMEOUT = 20.0  # seconds, as for the doctor
 
@@ -43,16 +43,9 @@ async def with_diagnosis(plan: Plan, shells: Shells, inputs: PlanInputs, repaire
     starts = _fenceable_starts(plan, inputs)
     if not (can_merge or restarts or starts):
         return plan
-    # A reload or a stop should not wait for these modules.
-    from corotui.diagnosis.doctor.advise.planned_steps import PlannedSteps, errors_against
-    from corotui.diagnosis.doctor.assess.incidents import RECENT
-    from corotui.diagnosis.incidents.model import IncidentReport
-
     now = time.time()
     logs = IncidentReport((), ())
     if starts:
-        from corotui.diagnosis.incidents.live import find_incidents
-
         try:
             logs = await find_incidents(
                 shells.for_nodes(inputs.names), now - RECENT, plan.node_names, timeout=_LOG_TIMEOUT
@@ -82,9 +75,6 @@ def _unread_logs(failure: BaseException) -> str:
 
 
 def _context(inputs: PlanInputs) -> DiagnosisContext:
-    from corotui.diagnosis.doctor.collect.context import build_context
-    from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-
     stack = stack_of(inputs.snapshots)
     views = {view.name: view for view in inputs.ring.nodes} if inputs.ring else {}
     nodes = []

@@ -1,7 +1,5 @@
 """Predicts the impact of a rollout from the state of the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from math import ceil

@@ -1,7 +1,5 @@
 """Decides which removals declare a node dead, and checks them like any such declaration."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import partial

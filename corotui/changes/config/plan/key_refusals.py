@@ -1,7 +1,5 @@
 """Checks that the authkey can safely be read and distributed. Pure."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

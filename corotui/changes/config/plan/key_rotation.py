@@ -1,7 +1,5 @@
 """Plans replacing the authkey on all nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

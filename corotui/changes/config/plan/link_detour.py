@@ -1,7 +1,5 @@
 """Decides whether changed links can move through temporary links, which avoids a restart. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

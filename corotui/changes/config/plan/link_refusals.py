@@ -1,7 +1,5 @@
 """Checks that the cluster stays connected when a reload removes links. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.config.link_detour import format_links

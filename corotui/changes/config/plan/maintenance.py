@@ -1,7 +1,5 @@
 """Decides whether resources can keep running in Pacemaker's maintenance mode while corosync restarts. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list

@@ -1,7 +1,5 @@
 """Lists the parts of a new node's set-up that corotui cannot do, with their commands. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.changes.config.inventory import OTHER_UNITS

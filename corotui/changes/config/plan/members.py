@@ -1,7 +1,5 @@
 """Plans the removal of former and dead members, and rollouts that skip nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Describes the set-up of new nodes as the steps of a plan. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Plans the set-up that gives a new node what its peers have: Pacemaker, SBD, DLM and the quorum device."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,10 +1,7 @@
 """A node that a plan adds to a cluster, with everything that is known about it and about its peers. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import field
 from functools import cached_property
 
 from corotui.changes.config.inventory import Equipment, Inventory
@@ -114,7 +111,7 @@ class Newcomer:
     peers: Peers
     inventories: Mapping[str, Inventory]
     """The inventory of the new node and of each peer."""
-    equipment: Mapping[str, Equipment] = field(default_factory=dict)
+    equipment: Mapping[str, Equipment] = frozendict()
     """The devices and agents of the new node and of each peer."""
 
     @property

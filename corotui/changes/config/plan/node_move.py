@@ -4,8 +4,6 @@ A reload cannot change an address, but it can remove and add a node. So one roll
 nodelist, and a second one adds them again under the same IDs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 A reboot erases systemd's record that Pacemaker was running, so the decision rests on Pacemaker's own configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

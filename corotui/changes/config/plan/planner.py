@@ -1,7 +1,5 @@
 """Plans the rollout of a corosync.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 

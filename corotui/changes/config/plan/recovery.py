@@ -1,7 +1,5 @@
 """Plans the recovery of an interrupted rollout. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Checks that refuse a rollout: versions, configuration errors, foreign clusters, addresses and slow nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 

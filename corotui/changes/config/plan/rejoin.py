@@ -1,7 +1,5 @@
 """Predicts the return of nodes that an interrupted change has taken down, with the rules of `start`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Refuses a removal that leaves Pacemaker's configuration with an error. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.config.model import Plan

@@ -1,7 +1,5 @@
 """Adapts the plan of a start or restart to the fix that it belongs to. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan

@@ -1,7 +1,5 @@
 """Describes a plan: drift that was found, the steps, the changed settings and the diff. Pure."""
 
-from __future__ import annotations
-
 import difflib
 import time
 from collections.abc import Iterable, Iterator, Sequence

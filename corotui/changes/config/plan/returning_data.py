@@ -1,7 +1,5 @@
 """Checks the data of the databases before Pacemaker starts on a node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

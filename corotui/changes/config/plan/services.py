@@ -1,7 +1,5 @@
 """Plans starting, stopping and restarting corosync."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Corrects the plan that stops one partition of a split cluster, while another one runs the same services. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Refuses a corosync.conf with which the same nodes tolerate fewer failures. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.changes.config.plan.two_node import unfenceable_after

@@ -1,7 +1,5 @@
 """Decides whether the two nodes that remain after a removal get two_node, and says what either rule means. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plans a rolling upgrade of the corosync packages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

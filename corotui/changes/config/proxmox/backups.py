@@ -1,7 +1,5 @@
 """Saves the database of /etc/pve before a rollout or its recovery lets nodes meet."""
 
-from __future__ import annotations
-
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.proxmox.database import SAVE_ADVICE, SAVE_DATABASE, SAVE_TITLE
 from corotui.errors import CommandError, CommandTimeoutError, WorkError

@@ -4,8 +4,6 @@ The run stays unfinished until pmxcfs works, the file is published, Proxmox's lo
 that `recover` catches up on all of these.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ The lock is an empty directory, so it does not name its owner. The node that tak
 time in a local file, which stays readable when its pmxcfs fails. Any other node can then recognize the lock.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from corotui.changes.config.execute.run import RolloutRun

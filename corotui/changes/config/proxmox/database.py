@@ -4,8 +4,6 @@ corotui deletes no database and no complete copy of one. The copies stay on the 
 cluster's keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The faults of pmxcfs that end a change, with their description and advice. Pure."""
 
-from __future__ import annotations
-
 from corotui.stack.facts.pmxcfs import PmxcfsState
 
 DOWN_STATES = frozenset({PmxcfsState.STOPPED, PmxcfsState.FROZEN})

@@ -4,8 +4,6 @@
 round after that, so the result is read from the status files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from corotui.changes.config.execute.run import RolloutRun

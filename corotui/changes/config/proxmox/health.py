@@ -1,11 +1,9 @@
 """Checks during a change whether pmxcfs works, so that no step waits for a daemon that is dead or hung."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Collection, Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.proxmox.faults import DOWN_STATES, GRACE, describe_fault, fault_advice
@@ -18,8 +16,6 @@ from corotui.ssh.fanout import NodeResults, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE, Shell
 from corotui.stack.facts.pmxcfs import PmxcfsState, parse_pmxcfs
-
-T = TypeVar("T")
 
 RECONNECT_LIMIT = 40.0
 """The timeout for pmxcfs to accept writes after corosync has started, in seconds. It reconnects every 6 s."""
@@ -62,7 +58,7 @@ async def responding_nodes(run: RolloutRun) -> list[str]:
     return list((await on_each(names, check)).ok)
 
 
-async def unless_down(shell: Shell, work: Coroutine[Any, Any, T]) -> T:  # Any: asyncio's own type arguments
+async def unless_down[T](shell: Shell, work: Coroutine[Any, Any, T]) -> T:  # Any: asyncio's own type arguments
     """Return the result of `work`. Cancel it and raise WorkError if pmxcfs on the node stays dead or hung."""
     task = asyncio.create_task(work)
     working_at = time.monotonic()

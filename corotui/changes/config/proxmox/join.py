@@ -4,8 +4,6 @@ The conditions are those of `assert_joinable` in pve-cluster 9.1, whose `--force
 `--use_ssh`, the new node logs in to a member as root, and needs no password if that member knows its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.changes.config.proxmox.database import backup_remedy

@@ -1,7 +1,5 @@
 """Plans how a change goes through Proxmox VE: publishing corosync.conf, and pausing and resuming HA. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Quorate members receive the file from pmxcfs. All other nodes get it directly, a
 not reach them. If no node is quorate, /etc/pve is updated last, after the cluster has formed with the new file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 

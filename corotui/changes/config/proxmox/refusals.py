@@ -1,7 +1,5 @@
 """Checks and advice for clusters that Proxmox VE manages. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ higher config_version. The node that wrote the file reloads corosync one second 
 src/pmxcfs/dcdb.c, dcdb_sync_corosync_conf).
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from contextlib import suppress

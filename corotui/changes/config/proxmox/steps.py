@@ -1,7 +1,5 @@
 """The parts of a plan that exist only on a Proxmox VE cluster. The journal stores them under their field names."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from corotui.classes import dataclass

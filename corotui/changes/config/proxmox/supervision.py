@@ -4,8 +4,6 @@ After each change of members, writes to /etc/pve block on all nodes until every 
 and one restart are therefore enough for the HA watchdogs to reset the whole cluster.
 """
 
-from __future__ import annotations
-
 from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.proxmox.faults import DOWN_STATES
 from corotui.changes.config.proxmox.health import pmxcfs_error, supervised_nodes, wait_for_pmxcfs, wait_for_states

@@ -1,7 +1,5 @@
 """Withdraws a fix that has failed, until something has changed. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The health of a diagnosed cluster, which includes what only the doctor sees. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

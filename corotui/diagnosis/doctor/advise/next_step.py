@@ -3,8 +3,6 @@
 Any repair comes before a decision, because the repair may make the decision unnecessary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

@@ -5,8 +5,6 @@ wait for another. They are the doctor's own, and the doctor withholds its fixes 
 Only the checks that conclude nothing from the absence of evidence can run here, because a plan reads less.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

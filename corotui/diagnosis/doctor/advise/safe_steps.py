@@ -3,8 +3,6 @@
 Nothing here adds, removes or reorders a finding. `next_step.py` then chooses among the remedies that are left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

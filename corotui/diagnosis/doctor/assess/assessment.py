@@ -20,8 +20,6 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 `diagnose.py` shows where the linking stands among the other steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 from functools import cache

@@ -3,8 +3,6 @@
 A method changes only the words, the evidence and the advice of one finding. What was found, and its role, stay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

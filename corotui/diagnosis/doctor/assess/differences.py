@@ -3,8 +3,6 @@
 A profile maps "KIND NAME" to a value; see collect/survey.sh. An entry counts only if all healthy peers agree on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from corotui.classes import dataclass

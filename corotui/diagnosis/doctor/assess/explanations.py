@@ -3,8 +3,6 @@
 None of the methods needs to know the cause. They apply to any finding whose subject is known.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

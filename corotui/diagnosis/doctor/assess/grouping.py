@@ -1,7 +1,5 @@
 """Reports a fault that several nodes have only once. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Findings about past incidents, and the explanation that an incident gives for a current finding. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

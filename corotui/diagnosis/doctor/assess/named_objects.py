@@ -1,7 +1,5 @@
 """Examines the unit, the port and the paths that the failure of a resource names. Pure."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Adds the results of a recent `corotui network --prove` to the findings. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Adds what was seen at the ends of a failing path to a finding that only describes that path."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from corotui.cluster.finding import PACKET_LOSS, Evidence, Finding, Severity

@@ -1,7 +1,5 @@
 """Checks whether clients can use a started service: its probe, its ports and addresses, and the nodes' firewalls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The log messages and exit codes of start failures are defined in the message dictionary (messages/).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Reports corosync or Pacemaker that keeps crashing or being restarted, whether or not it is running at this moment."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Checks for the data of databases: the repairs before a node returns, and the emergency settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

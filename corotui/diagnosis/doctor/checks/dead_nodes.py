@@ -1,7 +1,5 @@
 """The steps for a silent node: power it on, accept that it has moved or is gone, or declare it dead. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import SEEN

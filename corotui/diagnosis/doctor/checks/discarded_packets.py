@@ -1,7 +1,5 @@
 """Checks for packets that arrive at a node and that corosync discards. Such packets are not lost in the network."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass

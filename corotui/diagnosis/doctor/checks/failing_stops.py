@@ -4,8 +4,6 @@ Pacemaker probes each resource on a node that joins. It stops a resource whose p
 stop fails too. `crm_simulate` assumes that actions succeed, so the plan of a start cannot predict this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

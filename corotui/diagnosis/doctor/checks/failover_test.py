@@ -1,7 +1,5 @@
 """Findings about the faults that `corotui failover-test` causes, whichever machine runs the test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import SEEN

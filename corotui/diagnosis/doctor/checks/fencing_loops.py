@@ -1,7 +1,5 @@
 """Names a node that is fenced again each time that it returns. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED

@@ -1,7 +1,5 @@
 """Checks for corosync.conf and the authkey: files that differ, are missing or have not been loaded by corosync."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Checks shared with `corotui check`. A finding is an error if it currently affects a node, otherwise a warning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

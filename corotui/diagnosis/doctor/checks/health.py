@@ -1,7 +1,5 @@
 """Explains what would block a reboot or a failover test, if no other check has done so."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED, SEEN

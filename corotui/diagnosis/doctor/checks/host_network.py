@@ -3,8 +3,6 @@
 Most of these settings can be harmless, so they are reported only if a link that they affect has failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import SEEN

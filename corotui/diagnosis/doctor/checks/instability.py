@@ -1,7 +1,5 @@
 """Reports what has kept failing in the last hour. It counts nothing itself, so `status` shows the same figures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED

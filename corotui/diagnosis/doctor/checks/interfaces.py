@@ -5,8 +5,6 @@ systemd.network(5)), `ifdown` removes them too, and the kernel removes the IPv6 
 missing address is then an effect. The kernel does not record which interface had it, so `_suspects` infers that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks for high latency, from two samples of knet's statistics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from corotui.cluster.basis import REPORTED, Basis, inferred

@@ -1,7 +1,5 @@
 """Findings from what the daemons log, for faults that no other check explains."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the lost members of Galera that may have writes which the running members lack."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext

@@ -1,7 +1,5 @@
 """Checks for a node's own network configuration: addresses, interfaces, routes, queues and firewall."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Checks for daemons that still use an earlier version of a file, although the cluster works."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import SEEN

@@ -1,7 +1,5 @@
 """Combines the checks of Pacemaker's daemons, fencing and resources, so that each cause gives one finding."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks for Pacemaker's own daemons: why they do not start, respond or join the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks for partial or total packet loss in the network between the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, product

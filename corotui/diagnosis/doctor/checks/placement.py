@@ -1,7 +1,5 @@
 """Compares where Pacemaker has placed a resource with where it really is."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations

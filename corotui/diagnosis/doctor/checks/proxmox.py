@@ -1,7 +1,5 @@
 """Checks for Proxmox VE: pmxcfs, and files that Proxmox VE cannot use."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Checks for nodes of Proxmox VE that are not ordinary members: removed, standalone, joining or diverged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import REPORTED, SEEN, inferred

@@ -1,7 +1,5 @@
 """Checks that use the state of the qnetd host, and the check for another cluster with the same name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks for the cluster as a whole: split brain, loss of quorum and membership changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile

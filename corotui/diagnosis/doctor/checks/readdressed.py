@@ -1,7 +1,5 @@
 """Finds nodes that have other addresses than corosync.conf says, and offers to accept those. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

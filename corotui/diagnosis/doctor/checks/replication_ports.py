@@ -1,7 +1,5 @@
 """Compares a broken replication with the firewalls at both of its ends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass

@@ -1,7 +1,5 @@
 """The check for a node on which Pacemaker cannot finish its shutdown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 `diagnose.py` runs the two checks that also need the logs or corotui's own records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

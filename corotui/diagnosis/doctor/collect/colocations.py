@@ -1,7 +1,5 @@
 """Reads what a configuration intends, from the parts of the CIB that `Cib` does not keep. Pure."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator
 from pathlib import PurePosixPath

@@ -4,13 +4,10 @@ Two corosync.conf files are equivalent if corosync behaves identically with both
 options set to their defaults and options that corosync does not read are ignored.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime
-from typing import TypeVar
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
@@ -63,11 +60,11 @@ class DiagnosisContext:
     """The settings of the reference configuration."""
     effects: ConfEffects = field(default_factory=lambda: compute_effects(parse(b"")))
     """The effective transport, timeouts and votes of the reference configuration."""
-    summaries: Mapping[str, ConfSummary] = field(default_factory=dict)
+    summaries: Mapping[str, ConfSummary] = frozendict()
     """The settings of each node's own corosync.conf, by node name."""
-    differences: Mapping[str, tuple[SettingChange, ...]] = field(default_factory=dict)
+    differences: Mapping[str, tuple[SettingChange, ...]] = frozendict()
     """The changes that the reference configuration would make on each node that has a corosync.conf."""
-    node_ids: Mapping[str, int] = field(default_factory=dict)
+    node_ids: Mapping[str, int] = frozendict()
     """The node ID of each node in the reference configuration, by node name."""
     release: Version = DEFAULT_RELEASE
     """The corosync release used to interpret the corosync.conf files."""
@@ -77,7 +74,7 @@ class DiagnosisContext:
     """The findings of the checks that have already run."""
     history: tuple[RingEvent, ...] = ()
     """The events that the monitor has recorded. They are read only while a node is unreachable."""
-    declared: Mapping[str, float] = field(default_factory=dict)
+    declared: Mapping[str, float] = frozendict()
     """When the operator has declared nodes dead, by their names in Pacemaker."""
 
     @property
@@ -434,10 +431,7 @@ def _effective_changes(
     )
 
 
-_Value = TypeVar("_Value", str, bytes)
-
-
-def majority_value(values: Mapping[str, _Value], members: Iterable[str]) -> _Value | None:
+def majority_value[Value: (str, bytes)](values: Mapping[str, Value], members: Iterable[str]) -> Value | None:
     """Return the most common value. In a tie, prefer the value that more cluster members have, then the first one."""
     count = Counter(values.values())
     inside = Counter(values[name] for name in members if name in values)

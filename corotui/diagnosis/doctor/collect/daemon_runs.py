@@ -1,10 +1,7 @@
 """Reads how the runs of corosync and Pacemaker have ended in the last hour, and what started just before."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
@@ -95,11 +92,11 @@ class DaemonRuns:
 
     ends: tuple[DaemonEnd, ...] = ()
     jobs: tuple[StartedJob, ...] = ()
-    timers: Mapping[str, str] = field(default_factory=dict)
+    timers: Mapping[str, str] = frozendict()
     """The timer of each unit that has one."""
-    crash_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    crash_logs: Mapping[str, tuple[str, ...]] = frozendict()
     """The lines before the last crash of each daemon."""
-    stopped_timers: Mapping[str, float] = field(default_factory=dict)
+    stopped_timers: Mapping[str, float] = frozendict()
     """When the timer with a unit's name was stopped, if that was since the last stop of a daemon."""
 
 

@@ -3,8 +3,6 @@
 Reports store these dataclasses by field name, so the fields must not be renamed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 
@@ -92,13 +90,13 @@ class NodeEvidence:
     """Log files that were skipped as untrusted, in the form "PATH: REASON"."""
     drop_ins: tuple[str, ...] = ()
     """systemd drop-in files that modify corosync.service, in the form "PATH: SETTINGS"."""
-    awaited_units: Mapping[str, int] = field(default_factory=dict)
+    awaited_units: Mapping[str, int] = frozendict()
     """The units that corosync's start job is waiting for, with the seconds for which each has been starting."""
     conf_test: ConfTest | None = None
     """The result of `corosync -t`, or None if the test did not run."""
-    directories: Mapping[str, str] = field(default_factory=dict)
+    directories: Mapping[str, str] = frozendict()
     """The state of each directory that corosync uses, by path: "ok", "missing", "read-only" or "full"."""
-    counters: KnetCounters = field(default_factory=dict)
+    counters: KnetCounters = frozendict()
     """knet's counters in the first sample."""
     counters_later: KnetCounters | None = None
     """knet's counters in the last sample, or None if the node was queried only once."""
@@ -110,13 +108,13 @@ class NodeEvidence:
     """Seconds between the first and the last sample."""
     large_packets: Mapping[str, bool] | None = None
     """Whether full-size test packets reach each peer address that small packets reach. None if not tested."""
-    routes: Mapping[str, str] = field(default_factory=dict)
+    routes: Mapping[str, str] = frozendict()
     """The kernel's error message for each address in corosync.conf that the node has no route to."""
-    ways: Mapping[str, str] = field(default_factory=dict)
+    ways: Mapping[str, str] = frozendict()
     """The outgoing interface for each routable address in corosync.conf ("lo" for the node's own addresses)."""
-    neighbours: Mapping[str, str] = field(default_factory=dict)
+    neighbours: Mapping[str, str] = frozendict()
     """The MAC address in the neighbor table for each address in corosync.conf."""
-    queues: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    queues: Mapping[str, tuple[int, int]] = frozendict()
     """The numbers of packets sent and dropped by the transmit queue of each interface."""
     filtered: tuple[str, ...] = ()
     """Interfaces with an ingress or clsact qdisc, whose tc filters can drop any packet."""
@@ -134,7 +132,7 @@ class NodeEvidence:
     """Pacemaker's configuration and failures, on the node that has `pacemaker`."""
     scheduler_output: SchedulerOutput | None = None
     """What Pacemaker's tools report about a stopped resource, on the node that has `pacemaker`."""
-    clients: Mapping[str, ClientAttempt] = field(default_factory=dict)
+    clients: Mapping[str, ClientAttempt] = frozendict()
     """The probes of the started services, by service, on the node that has `pacemaker`."""
     checks: tuple[ServiceCheckResult, ...] = ()
     """The results of the services' checks, on one of the nodes."""
@@ -146,9 +144,9 @@ class NodeEvidence:
     """The databases whose files could not be read."""
     life_probes: LifeProbes | None = None
     """The attempts to reach this node in other ways, if the cluster waits for it."""
-    daemon_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    daemon_logs: Mapping[str, tuple[str, ...]] = frozendict()
     """The end of the last run of each stopped daemon, by unit. Empty if there was no problem to explain."""
-    profile: Mapping[str, str] = field(default_factory=dict)
+    profile: Mapping[str, str] = frozendict()
     """The packages, files and settings that are compared between nodes. Empty if they were not read completely."""
     hung: tuple[str, ...] = ()
     """A message for each command that timed out."""

@@ -3,8 +3,6 @@
 The general methods work on this description, and need not know the check that produced the finding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import field
 from typing import Final

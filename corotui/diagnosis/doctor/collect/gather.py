@@ -4,8 +4,6 @@ The script is read-only. It runs `corosync -t` only if corosync is stopped, and 
 The parsers in this module ignore output that they do not understand and never raise an exception.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """The fault of a failover test on a node: the script section and its parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tries to reach missing nodes in every way that could show that they are alive. Changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress

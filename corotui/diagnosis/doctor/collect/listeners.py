@@ -1,7 +1,5 @@
 """The TCP ports on which a node with Pacemaker listens. Reports store the fields by name."""
 
-from __future__ import annotations
-
 import re
 
 from corotui.classes import dataclass

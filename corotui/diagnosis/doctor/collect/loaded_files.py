@@ -1,10 +1,7 @@
 """When the daemons started, and which of their files changed afterwards: the script section and its parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from dataclasses import field
 
 from corotui.classes import dataclass
 from corotui.cluster.reading import Unread
@@ -56,13 +53,13 @@ class LoadedFiles:
 
     now: int = 0
     """The time of the query, or 0 if it failed."""
-    started: Mapping[str, int] = field(default_factory=dict)
+    started: Mapping[str, int] = frozendict()
     """The start time of each running daemon, by program name."""
-    modified: Mapping[str, int] = field(default_factory=dict)
+    modified: Mapping[str, int] = frozendict()
     """The modification time of each file, by path."""
-    changed: Mapping[str, int] = field(default_factory=dict)
+    changed: Mapping[str, int] = frozendict()
     """The inode change time of each file. Unlike the modification time, it also advances with `mv` and `cp -p`."""
-    replaced: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    replaced: Mapping[str, tuple[str, ...]] = frozendict()
     """The executables and cluster libraries that each daemon still runs although they were replaced or deleted."""
 
     def is_modified_since_start(self, daemon: str, path: str) -> bool:

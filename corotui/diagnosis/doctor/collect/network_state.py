@@ -1,10 +1,7 @@
 """The kernel's network state beyond addresses and firewall rules: the script sections and their parsers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from dataclasses import field
 from ipaddress import IPv6Address
 from itertools import pairwise
 
@@ -73,7 +70,7 @@ class RouteResult:
 class NetworkState:
     """Settings and counters of a node's kernel that can affect cluster traffic. Usual values are omitted."""
 
-    routes: Mapping[str, RouteResult] = field(default_factory=dict)
+    routes: Mapping[str, RouteResult] = frozendict()
     """The route to each address in corosync.conf."""
     rules: tuple[str, ...] = ()
     """The IPv4 policy rules, except the three default rules."""
@@ -81,19 +78,19 @@ class NetworkState:
     """The addresses that have a permanent neighbor entry."""
     unanswered_neighbors: tuple[str, ...] = ()
     """The addresses that did not answer ARP or NDP requests."""
-    rp_filter: Mapping[str, int] = field(default_factory=dict)
+    rp_filter: Mapping[str, int] = frozendict()
     """The value of the sysctl by interface, including "all"."""
-    arp_ignore: Mapping[str, int] = field(default_factory=dict)
+    arp_ignore: Mapping[str, int] = frozendict()
     """The value of the sysctl by interface, including "all"."""
     without_arp: tuple[str, ...] = ()
     """The interfaces that have the NOARP flag."""
-    port_states: Mapping[str, str] = field(default_factory=dict)
+    port_states: Mapping[str, str] = frozendict()
     """The state of each bridge port that is not forwarding and of each bond member that is not up."""
     duplicate_addresses: tuple[str, ...] = ()
     """The IPv6 addresses that the kernel does not use because duplicate address detection failed."""
-    shapers: Mapping[str, str] = field(default_factory=dict)
+    shapers: Mapping[str, str] = frozendict()
     """The kind and parameters of the qdisc on each interface that limits, delays or drops packets."""
-    filter_drops: Mapping[str, int] = field(default_factory=dict)
+    filter_drops: Mapping[str, int] = frozendict()
     """The number of packets that tc filters have dropped on each interface."""
     tracked_connections: int = 0
     max_tracked_connections: int = 0

@@ -3,8 +3,6 @@
 Logs and the scheduler's scores are read only if something is wrong. The parsers never raise an exception.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Asks Pacemaker's scheduler what the status and the CIB alone do not show. Queries nothing if all is well."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace
@@ -68,7 +66,7 @@ async def _simulate_cleanup(shell: Shell, cib: CibCopy, view: PacemakerView) -> 
     try:
         async with asyncio.timeout(_SIMULATION_LIMIT):
             simulation = await simulate(shell, cib, Scenario(cleans_up=tuple(failed)))
-    except (CorotuiError, TimeoutError):
+    except CorotuiError, TimeoutError:
         return {}
     # No agent runs in a simulation, so an instance that starts gets no promotion score.
     return {item.name: bool(item.working) for item in simulation.after.needed_resources if item.name in failed}
@@ -79,7 +77,7 @@ async def _without_passing_blocks(shell: Shell, cib: CibCopy, output: SchedulerO
     try:
         async with asyncio.timeout(_SIMULATION_LIMIT):
             simulation = await simulate(shell, cib, Scenario())
-    except (CorotuiError, TimeoutError):
+    except CorotuiError, TimeoutError:
         return output
     lasting = {node: names for node, names in output.blocked_shutdowns.items() if node in simulation.blocked_shutdowns}
     return replace(output, blocked_shutdowns=lasting)

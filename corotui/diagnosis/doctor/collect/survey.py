@@ -1,7 +1,5 @@
 """Reads the last runs of stopped daemons and the profiles of all nodes. This runs only if something is wrong."""
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from collections.abc import Iterator, Mapping, Sequence

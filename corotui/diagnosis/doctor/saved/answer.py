@@ -1,7 +1,5 @@
 """Completes the answer for saved input: what it is based on, what it cannot show, and the next step. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from corotui.cluster.finding import Finding, Severity

@@ -4,8 +4,6 @@ An archive has no second sample and no firewall rules, and often covers only one
 treated as a fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The archive layouts come from sos/report/plugins/corosync.py (4.x), crmsh/report
 Pacemaker's tools/report.collector.in.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Mapping

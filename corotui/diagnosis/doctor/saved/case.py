@@ -1,7 +1,5 @@
 """The input of a diagnosis without nodes: all that was read from archives, logs and pasted text."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from corotui.classes import dataclass

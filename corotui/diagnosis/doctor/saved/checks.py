@@ -1,7 +1,5 @@
 """Runs the checks of archives, logs, status output and files. `diagnose.py` links what they find."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

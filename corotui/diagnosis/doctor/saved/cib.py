@@ -1,7 +1,5 @@
 """Diagnoses a cluster from its CIB, without access to the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@
 `order.py` then links and orders the findings, with the method for live nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Check a pasted corosync.conf, or a fragment of one, together with the pasted facts about its nodes. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

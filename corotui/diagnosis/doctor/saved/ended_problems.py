@@ -3,8 +3,6 @@
 The status in an archive was queried when the archive was made, so it is newer than the logs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Findings that quote the errors in log files. They are warnings, because a logged problem may be over. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

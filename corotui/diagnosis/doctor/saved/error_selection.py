@@ -1,7 +1,5 @@
 """Select the logged errors that are quoted, and link each to the failures that it fits in time. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The doctor's findings for the incidents that `why --from` finds in the same files. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Sequence
 from dataclasses import replace
 

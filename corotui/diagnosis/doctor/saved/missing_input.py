@@ -1,7 +1,5 @@
 """Name the commands whose output was not understood, and those whose output would complete an input. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse

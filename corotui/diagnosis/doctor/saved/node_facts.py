@@ -1,7 +1,5 @@
 """Read the pasted output of `ip addr` and /etc/hosts into the facts against which corosync.conf is checked. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.cluster.basis import REPORTED

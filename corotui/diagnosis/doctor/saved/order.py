@@ -1,7 +1,5 @@
 """Assess the findings from saved input, in which the past matters more than on live nodes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The findings of `doctor --at`: what the history and the logs show around a past time. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Find the resources whose failures are over, so that they need no cleanup. Pure."""
 
-from __future__ import annotations
-
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.stack.logs.kinds import LogKind

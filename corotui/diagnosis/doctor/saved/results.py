@@ -1,10 +1,8 @@
 """What the readers of saved input have found, before `conclusions.py` combines it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
@@ -12,10 +10,8 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.stack.logs.parts import TextPart
 from corotui.stack.messages.dictionary import ExplainedMessage
-
-if TYPE_CHECKING:  # `explain` starts sooner without these
-    from corotui.diagnosis.doctor.saved.status.reader import SavedStatus
-    from corotui.diagnosis.incidents.model import Incident
+lazy from corotui.diagnosis.doctor.saved.status.reader import SavedStatus
+lazy from corotui.diagnosis.incidents.model import Incident
 
 LOSS_LEAD: Final = 45.0
 """Seconds by which a cause may precede the loss of a node. The longest usual token timeout is 30 s."""
@@ -37,7 +33,7 @@ class PartResults:
     """The names of the resources that are not running."""
     skipped: dict[TextPart, str] = field(default_factory=dict)
     """A description of each part that cannot be checked."""
-    statuses: Sequence[SavedStatus] = ()
+    statuses: "Sequence[SavedStatus]" = ()
     """The statuses of Pacemaker that no later one replaces."""
     doubts: tuple[str, ...] = ()
     """Sentences about why they do not prove that the cluster is healthy."""
@@ -88,7 +84,7 @@ class IncidentResults:
     """True if there is any incident, even a planned one. It accounts for the messages about lost nodes and links."""
     is_long: bool = False
     """True if some failures are only counted."""
-    recoveries: Mapping[str, str] = field(default_factory=dict)
+    recoveries: Mapping[str, str] = frozendict()
     """A sentence about each resource that was started or deleted after its last failure."""
-    incidents: Sequence[Incident] = ()
+    incidents: "Sequence[Incident]" = ()
     """All failures. The first is the one that `why` explains."""

@@ -4,8 +4,6 @@ Saved input often does not show which node it is from. Such a finding is about `
 can explain. The subject of a resource has the name of the resource in place of a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Final

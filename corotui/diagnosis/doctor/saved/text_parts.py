@@ -1,7 +1,5 @@
 """Run the checks that apply to each status output and corosync.conf in the input. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 

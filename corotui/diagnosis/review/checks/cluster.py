@@ -1,7 +1,5 @@
 """Checks the cluster's current state, votes, links and boot settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import REPORTED, SEEN

@@ -1,7 +1,5 @@
 """Proposes a longer token timeout if short interruptions have cost the token, or nearly so."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import ceil

@@ -1,7 +1,5 @@
 """Checks Pacemaker's fencing settings, and the leftovers that restrict its resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import ceil
 

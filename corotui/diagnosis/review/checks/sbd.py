@@ -3,8 +3,6 @@
 The rules are those of crmsh (sbd.py) and of Pacemaker (watchdog.c).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import ceil
 

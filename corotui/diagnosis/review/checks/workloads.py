@@ -1,7 +1,5 @@
 """Checks the rules that vendors give for SAP, shared file systems and the addresses of databases."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from corotui.cluster.basis import REPORTED, SEEN

@@ -1,10 +1,8 @@
 """The paths that a probe tests and its observations. `network.causes` evaluates them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import replace
 from enum import StrEnum
 from itertools import count
 
@@ -207,11 +205,11 @@ class Observations:
     """One observation for each path and ordered pair of nodes that both took part."""
     qnetd: QnetdServer | None = None
     """The qnetd server that each node tried to connect to, or None if none is configured."""
-    qnetd_errors: Mapping[str, str] = field(default_factory=dict)
+    qnetd_errors: Mapping[str, str] = frozendict()
     """The error for each node that could not reach qnetd, such as "connection refused"."""
     seconds: float = 0.0
     """Total duration of the probe."""
-    neighbors: Mapping[str, Mapping[tuple[str, str], str]] = field(default_factory=dict)
+    neighbors: Mapping[str, Mapping[tuple[str, str], str]] = frozendict()
     """Each node's ARP table after the probe: the MAC addresses by its interface and the neighbor's IP address."""
 
 

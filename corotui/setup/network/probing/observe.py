@@ -20,8 +20,6 @@ if stdin is closed.
 The nonce excludes packets from other probes. It is passed on stdin because any local user can read process arguments.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

@@ -1,7 +1,5 @@
 """How each of corosync's transports sends its packets, so that a probe can send in the same way."""
 
-from __future__ import annotations
-
 from corotui.classes import dataclass
 from corotui.conf.cmap import Cmap
 from corotui.conf.effects import effective_transport

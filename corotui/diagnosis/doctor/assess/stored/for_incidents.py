@@ -8,13 +8,11 @@ Only the first look at a fault shows its trigger. What is found later, or after 
 another fault, and says only why the node stayed away.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
@@ -45,9 +43,7 @@ from corotui.diagnosis.incidents.model import (
     UnknownKind,
 )
 from corotui.stack.logs.kinds import LogKind
-
-if TYPE_CHECKING:
-    from corotui.monitor.model import RingEvent
+lazy from corotui.monitor.model import RingEvent
 
 CLOCK_ERROR: Final = 10.0
 """The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""

@@ -1,7 +1,5 @@
 """Selects the monitor's diagnoses that still apply, for `status`, which does not diagnose. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from corotui.cluster.basis import SEEN

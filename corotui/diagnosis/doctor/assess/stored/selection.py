@@ -1,10 +1,8 @@
 """The time and the subject of a recorded diagnosis, and whether a later one has corrected it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from corotui.cluster.extent import Extent, lasting
 from corotui.cluster.finding import Finding
@@ -13,9 +11,7 @@ from corotui.cluster.subject import Part
 from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.parts import recorded_finding
 from corotui.monitor.events.kinds import EventKind
-
-if TYPE_CHECKING:
-    from corotui.monitor.model import RingEvent
+lazy from corotui.monitor.model import RingEvent
 
 SECOND_LOOK: Final = 20.0
 """The seconds within which the monitor begins to repeat its first diagnosis of a fault."""

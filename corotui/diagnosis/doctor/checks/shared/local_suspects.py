@@ -1,7 +1,5 @@
 """Finds settings on a node that can drop or delay cluster traffic, but that are not proven to do so. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Decides whether a logged error belongs to a present symptom, by its time and by the peer that it is about. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from operator import attrgetter
 

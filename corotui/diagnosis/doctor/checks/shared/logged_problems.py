@@ -1,7 +1,5 @@
 """Groups a node's recent warnings and errors by message, and determines which of them still occur. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass

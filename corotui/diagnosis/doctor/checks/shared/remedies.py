@@ -1,7 +1,5 @@
 """Remedies that several checks share, with their impact on the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from corotui.cluster.commands import ServiceManager

@@ -1,7 +1,5 @@
 """What the checks of a node's repeated restarts have in common. Pure."""
 
-from __future__ import annotations
-
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 
 

@@ -1,7 +1,5 @@
 """Decides what a node is to the cluster. Fixes for members apply only to members. Pure."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from corotui.diagnosis.doctor.checks.shared.remedies import is_removed

@@ -1,7 +1,5 @@
 """Determines which nodes can reach each other, from link states and two samples of knet's counters. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 

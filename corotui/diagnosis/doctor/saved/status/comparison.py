@@ -1,7 +1,5 @@
 """Form one picture from several statuses: which are current, where they disagree, and what they prove. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations, islice

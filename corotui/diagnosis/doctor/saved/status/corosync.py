@@ -3,8 +3,6 @@
 The text may be cut or annotated. A statement needs a value that was read, and a missing word proves nothing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple

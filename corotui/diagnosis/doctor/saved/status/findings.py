@@ -1,7 +1,5 @@
 """Apply the checks of a running cluster to a saved status, and withhold what an excerpt cannot show. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace

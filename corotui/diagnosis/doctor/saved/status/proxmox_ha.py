@@ -3,8 +3,6 @@
 The wordings are those of src/PVE/API2/HA/Status.pm in pve-ha-manager.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

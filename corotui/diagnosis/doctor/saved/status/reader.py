@@ -1,7 +1,5 @@
 """Read a saved status of Pacemaker, which may be an excerpt, into the model. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
@@ -101,7 +99,9 @@ def read_status(part: TextPart) -> SavedStatus | None:
     if state is None:
         return None
     elements = root.findall("failures/failure")
-    state = replace(state, failures=tuple(map(_described, state.failures, elements)), asked=state.dc or "a node")
+    state = replace(
+        state, failures=tuple(map(_described, state.failures, elements, strict=False)), asked=state.dc or "a node"
+    )
     if not is_xml:
         state = replace(state, resources=tuple(_with_hidden_instance(resource, state) for resource in state.resources))
     if not shows_options:

@@ -3,8 +3,6 @@
 The wordings are those of lib/pengine/pe_output.c in Pacemaker 2.0 to 3.0, and of tools/crm_mon.c in 1.1.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable

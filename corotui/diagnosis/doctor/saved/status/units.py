@@ -1,7 +1,5 @@
 """Findings from the output of `systemctl status` and `systemctl show`. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
