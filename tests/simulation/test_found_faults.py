@@ -129,3 +129,7 @@ def test_output_omits_no_staged_file_second_copy_or_outage(scenario: str) -> Non
 )
 def test_recovery_does_no_harm_that_its_plan_has_not_announced(scenario: str) -> None:
     run_safely(scenario)
+
+
+def test_failed_cleanup_of_a_quorum_device_is_not_a_success() -> None:
+    run_safely("pair/qdevice/request-fails@qdevice-end#1/recover+30/colleague/first")

@@ -183,7 +183,11 @@ async def end_certificates(shells: Shells, how: Literal["settle", "remove", "put
     Raises the errors of failed nodes, except for "settle": the device is already voting, and a leftover backup is
     harmless.
     """
-    results = await on_nodes(shells, lambda shell: _END.run(shell, how))
+
+    async def end(shell: Shell) -> None:
+        (await _END.run(shell, how)).expect()
+
+    results = await on_nodes(shells, end)
     if how != "settle":
         results.raise_all()
 
