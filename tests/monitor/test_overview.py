@@ -20,6 +20,7 @@ from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.fencing import CoverageKind
 from corotui.stack.pacemaker.inspection import make_inspection
+from corotui.stack.pacemaker.resource_config import Dependency, DependencyKind, ResourceConfig
 from corotui.stack.pacemaker.scheduler import parse_scheduler
 from corotui.stack.pacemaker.scheduler_output import PlannedAction, SchedulerOutput
 from corotui.stack.pacemaker.services import ServiceState
@@ -45,6 +46,21 @@ def test_healthy_database_has_its_primary_scores_and_successors() -> None:
     assert row.successors == ("node1", "node3")
     assert [part.name for part in row.parts] == ["pg-vip"]
     assert device.kind is RowKind.FENCE_DEVICE
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"dependencies": (Dependency(DependencyKind.APART, "apart", "pgsql", "backup"),)},
+        {"dependencies": (Dependency(DependencyKind.COLOCATION, "with", "pg-vip", "ping"),)},
+        {"options": {"placement-strategy": "balanced"}, "resources": {"pgsql": ResourceConfig(utilization={"cpu": 8})}},
+    ],
+)
+def test_no_successor_is_claimed_if_capacity_or_a_colocation_decides(changes) -> None:
+    cib = overviews.scores(1000, 1001, 990)
+    changes["dependencies"] = (*cib.dependencies, *changes.get("dependencies", ()))
+    row, *_ = make_overview(overviews.with_services(DB, VIP, cib=replace(cib, **changes)).ring).rows
+    assert row.successors is None
 
 
 def test_standbys_with_negative_scores_cannot_take_over() -> None:

@@ -10,7 +10,7 @@ from corotui.monitor.overview.nodes import UNFENCED, NodeCondition, OverviewNode
 from corotui.monitor.services.check_result import CheckOutcome
 from corotui.stack.pacemaker.bootstrap import sequence_number
 from corotui.stack.pacemaker.cib import Cib
-from corotui.stack.pacemaker.redundancy import service_successors
+from corotui.stack.pacemaker.redundancy import needs_simulation, service_successors
 from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import DownDoubt, PacemakerService, ServiceState, resource_state
@@ -285,6 +285,8 @@ class _Grid:
             return None
         if service.lacks_successor:
             return ()
+        if needs_simulation(self._cib, service):
+            return None
         name = service.main.name
         ranked = service_successors(self._state, self._cib, service)
         ranked.sort(key=lambda node: -(self._cib.promotion_score(name, node) or 0))

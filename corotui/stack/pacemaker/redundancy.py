@@ -12,7 +12,7 @@ from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.replica import Rating, Replica, ReplicaSource, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
-from corotui.stack.pacemaker.resource_config import COMMAND_CONSTRAINTS, Location
+from corotui.stack.pacemaker.resource_config import COMMAND_CONSTRAINTS, DependencyKind, Location
 from corotui.stack.pacemaker.services import PacemakerService, is_connection
 from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerNode
 from corotui.stack.pacemaker.values import INFINITY, is_true
@@ -82,6 +82,19 @@ def service_successors(state: Pacemaker, cib: Cib, service: PacemakerService) ->
         banned = _banned_nodes(state, resource)
         nodes = [node for node in nodes if node not in banned and not _has_failed_too_often(cib, resource, node)]
     return nodes
+
+
+def needs_simulation(cib: Cib, service: PacemakerService) -> bool:
+    """True if capacity or a colocation with another service can keep a successor from taking over."""
+    own = {name for resource in service.resources for name in (resource.name, *resource.parents)}
+    uses_capacity = cib.options.get("placement-strategy", "default") != "default"
+    if uses_capacity and any(cib.config(name).utilization for name in own):
+        return True
+    for dependency in cib.dependencies:
+        is_placing = dependency.kind in (DependencyKind.COLOCATION, DependencyKind.APART)
+        if is_placing and dependency.dependent in own and dependency.needed not in own:
+            return True
+    return False
 
 
 def _banned_nodes(state: Pacemaker, resource: Resource) -> set[str]:
