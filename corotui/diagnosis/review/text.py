@@ -181,7 +181,8 @@ def _services(outcome: FailureOutcome) -> Iterator[Phrase]:
     if outcome.recovery_seconds is not None:
         yield Phrase(f"down for about {outcome.recovery_seconds} s")
     for data in outcome.data:
-        yield Phrase(describe_data(data) if data.may_lose_data else f"{data.service} loses no data")
+        kept = f"{data.service} loses no synchronously committed data"
+        yield Phrase(describe_data(data) if data.may_lose_data else kept)
     if outcome.waiting_writes:
         yield Phrase(describe_waiting_writes(outcome.waiting_writes))
 

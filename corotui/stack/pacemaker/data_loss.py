@@ -5,7 +5,7 @@ from dataclasses import field
 from enum import StrEnum
 
 from corotui.classes import dataclass
-from corotui.stack.pacemaker.agents import traits_of
+from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 
@@ -51,6 +51,9 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
     traits = traits_of(resource.agent)
     if not traits.has_data:
         return
+    reason = "the replication is synchronous"
+    if traits.software in (Software.PAF, Software.PGSQL):  # the server does not show the settings of other sessions
+        reason += " (except for sessions that turn synchronous_commit off)"
     complete = []
     for node, replica in resource.replicas.items():
         if replica.commits_wait and replica.state is ReplicaState.IN_SYNC:
@@ -58,7 +61,7 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
     for node in targets:
         replica = resource.replicas.get(node, Replica())
         if node in complete or (complete and traits.elects_newest):
-            yield DataImpact(service, DataEffect.KEPT, "the replication is synchronous")
+            yield DataImpact(service, DataEffect.KEPT, reason)
         elif replica.state is ReplicaState.UNKNOWN:
             yield DataImpact(service, DataEffect.UNKNOWN, replica.describe(node))
         elif replica.state is not ReplicaState.IN_SYNC:
