@@ -95,7 +95,6 @@ def first_promotions(
 ) -> Iterator[DataImpact]:
     """Yield the risk for each database without a primary that these nodes would promote without the others. Pure."""
     stored = read_copies(readings)
-    is_in_maintenance = is_true(cib.options.get("maintenance-mode", ""))
     for database in dict.fromkeys(data.database for data in readings):
         resource = database.resource
         eligible = [node for node in present if node not in database.held_nodes]
@@ -108,7 +107,7 @@ def first_promotions(
             continue
         # A primary that runs outside Pacemaker may have been started by hand, from older data.
         running = [data.node for data in own if data.state is DataState.RUNNING and data.is_primary]
-        if running and (is_in_maintenance or not set(running).isdisjoint(promoted.get(resource, ()))):
+        if not set(running).isdisjoint(promoted.get(resource, ())):
             continue
         # A majority need not know of the last takeover: Pacemaker finishes a promotion although the quorum has just
         # gone, and `no-quorum-policy=ignore` or qnetd's `lms` let a single node take over.
