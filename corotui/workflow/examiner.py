@@ -41,7 +41,7 @@ from corotui.stack.pacemaker.cib import Cib
 from corotui.workflow.declarations import forget_declarations, read_declarations
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes
 from corotui.workflow.log_search import LOG_TIMEOUT, LogSearch
-from corotui.workflow.missed_changes import missed_change_findings
+from corotui.workflow.missed_changes import missed_change_findings, old_key_findings
 from corotui.workflow.operations import Operations
 from corotui.workflow.qnetd_host import examine_qnetd
 from corotui.workflow.stored_diagnoses import with_diagnoses
@@ -224,7 +224,12 @@ class Examiner(Operations):
     def _read_records(self, found: Examination) -> OwnRecords:
         known = [node.view.changes for node in found.nodes]
         pending = unapproved(self.directory.path, commands_in(self.state.cluster.services))
-        warnings = (*damage_findings(known), *missed_change_findings(self.directory), *unapproved_findings(pending))
+        warnings = (
+            *damage_findings(known),
+            *missed_change_findings(self.directory),
+            *old_key_findings(self.directory, _keys_in_use(found)),
+            *unapproved_findings(pending),
+        )
         records = OwnRecords(tuple(find_unfinished(self.directory, known)), warnings)
         probe = self.state.probe
         if probe is None:
@@ -260,3 +265,11 @@ class Examiner(Operations):
                 self.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
         for item in report.unread:
             self.report(Note(text=f"{unread_text(item)}.", node=item.node))
+
+
+def _keys_in_use(found: Examination) -> set[str]:
+    """Return the sha256 of each authkey that a node's corosync reads."""
+    if found.case is None:
+        return set()
+    context = found.case.context
+    return {key.sha256 for node in context.nodes if (key := context.authkey(node)) and key.sha256}

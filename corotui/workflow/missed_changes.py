@@ -1,7 +1,7 @@
 """Findings about changes that a node or the cluster directory has missed."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.baseline import read_baseline
@@ -9,10 +9,11 @@ from corotui.changes.config.members import MemberRegistry
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_age
+from corotui.cluster.phrasing import format_age, format_datetime
 from corotui.cluster.text import parse_int
 from corotui.conf.document import nodes_in_map
 from corotui.directory.directory import Directory
+from corotui.engine.record.journal import KEY_HOLDERS, Journal, RunState
 from corotui.monitor.changes.outside import Nodelist, find_outside_changes
 from corotui.monitor.model import Ring
 
@@ -34,6 +35,29 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
         for missed in MemberRegistry(directory).pending_changes()
         if missed.node in names
     )
+
+
+def old_key_findings(directory: Directory, keys: Collection[str]) -> Iterator[Finding]:
+    """Yield a finding for each removed node that still has an authkey with one of these sha256 sums."""
+    seen = {node.name for node in directory.read_cluster().nodes}
+    with Journal(directory) as journal:
+        runs = list(journal.runs_with(KEY_HOLDERS))
+    for run in runs:
+        if run.is_unfinished or run.state is RunState.UNDONE:
+            continue
+        for name, key in run.plan[KEY_HOLDERS].items():
+            if name in seen or key not in keys:
+                continue
+            seen.add(name)
+            yield Finding(
+                Severity.WARNING,
+                "removed-node-has-key",
+                f"{name} was removed, but corotui has not deleted the cluster's authkey there.",
+                why=f"If {name} starts corosync, it can disturb the cluster. Run `corotui key rotate`, which "
+                "restarts all nodes. `corotui man members` lists the other secrets.",
+                evidence=(Evidence(f"removed on {format_datetime(run.began)}", None, "state.db"),),
+                basis=SEEN,
+            )
 
 
 def with_outside_changes(ring: Ring, directory: Directory, nodes: Sequence[Node], conf: bytes | None) -> Ring:

@@ -29,6 +29,8 @@ ACCEPTED: Final = "accepted"
 CHECK_LOG: Final = "check_log"
 CHECKED_SERVICES: Final = "checked_services"
 """The keys that the engine adds: the accepted harms, the results of the checks, and the services with `ready`."""
+KEY_HOLDERS: Final = "key_holders"
+"""The key of a rollout's removed nodes, each with the sha256 of its authkey, until corotui has deleted that authkey."""
 
 
 class RunSubject(StrEnum):

@@ -1,12 +1,16 @@
 """The cluster's secrets on a node that is removed."""
 
+from hashlib import sha256
+
 import pytest
 
 from corotui.changes.config.node_secrets import NODE_SECRETS
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
+from corotui.workflow.missed_changes import old_key_findings
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
+from tests.support.rollout.plan_builder import CLUSTER
 from tests.support.rollout.removal import leaving_plan
 
 pytestmark = pytest.mark.slow
@@ -84,3 +88,16 @@ async def test_result_lists_the_files_that_could_not_be_deleted(formed: Machines
     outcome = await formed.apply(plan)
     assert "could not be deleted on node3: /etc/csync2/key_hagroup." in outcome.what
     assert with_content(formed["node3"], SECRET) == ["etc/csync2/key_hagroup"]
+
+
+@pytest.mark.parametrize("lost_at", ["delete-secrets", ""])
+async def test_doctor_warns_of_a_key_that_was_not_deleted_until_it_is_rotated(formed: Machines, lost_at: str) -> None:
+    key = sha256((formed["node1"].etc / "authkey").read_bytes()).hexdigest()
+    plan = await leaving_plan(formed)
+    formed["node3"].lost_at = lost_at
+    await formed.apply(plan)
+    assert list(old_key_findings(formed.directory, {key})) == []  # as if the node had been added again
+    formed.directory.write_cluster(CLUSTER.with_replaced("node3"))
+    warned = [finding.what.split()[0] for finding in old_key_findings(formed.directory, {key})]
+    assert warned == (["node3"] if lost_at else [])
+    assert list(old_key_findings(formed.directory, {sha256(b"a new key").hexdigest()})) == []

@@ -1,6 +1,7 @@
 """Deletes the cluster's secrets on the nodes that a rollout has removed, and reports those that remain."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from corotui.changes.config.execute.run import RolloutRun
@@ -8,8 +9,9 @@ from corotui.changes.config.members import REMOVED_SUFFIX, LeavingNode
 from corotui.changes.config.node_secrets import NODE_SECRETS
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
+from corotui.directory.files import LocalWriteError
 from corotui.engine.outcome import Outcome
-from corotui.engine.record.journal import LEAVE, RunState
+from corotui.engine.record.journal import KEY_HOLDERS, LEAVE, RunState
 from corotui.errors import WorkError
 from corotui.ssh import file_scripts
 from corotui.ssh.remote_script import RemoteScript
@@ -59,6 +61,9 @@ async def with_secrets_deleted(run: RolloutRun, outcome: Outcome) -> Outcome:
     results = await run.run_on_nodes_quietly(leaving, _delete)
     sentences = []
     if clean := [name for name, left in results.ok.items() if not left]:
+        holders = {name: key for name, key in record.plan.get(KEY_HOLDERS, {}).items() if name not in clean}
+        with suppress(LocalWriteError):  # the removal is done, and the doctor then only warns too often
+            run.journal.update_plan(run.run_id, {KEY_HOLDERS: holders})
         sentences.append(f"Deleted the cluster's secrets on {format_list(clean)}. Logs and applications' data stay.")
     sentences += [_not_deleted(name, left) for name, left in results.ok.items() if left]
     sentences += [_kept(name, f"their deletion failed ({error.what})") for name, error in results.errors.items()]

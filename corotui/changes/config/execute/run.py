@@ -16,6 +16,7 @@ from corotui.engine.observe.supervision import Supervised, Supervisor
 from corotui.engine.record.generations import GenerationStore
 from corotui.engine.record.journal import (
     COMMIT,
+    KEY_HOLDERS,
     LEAVE,
     PROXMOX,
     RING,
@@ -147,9 +148,15 @@ class RolloutRun(JournaledRun):
             "generation": self.generation,
             "new_generation": self.new_generation,
             "file_id": self.file_id,
+            KEY_HOLDERS: self._key_holders(),
             "overrides": [],  # without this key, corotui 0.3.0 would assume some flags
             "operator": self.lock.holder.operator,
         }
+
+    def _key_holders(self) -> dict[str, str]:
+        keys = [node.key_sha256_before for node in self.plan.nodes if node.was_in_ring]
+        removed = (*self.plan.members.leaving_names, *self.plan.members.dead)
+        return dict.fromkeys(removed, keys[0]) if keys else {}
 
     @property
     def is_detached(self) -> bool:
