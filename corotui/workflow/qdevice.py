@@ -439,7 +439,9 @@ class Qdevice(Operations):
         plan = await self.rollout.refresh_plan()
         conf = self.state.conf or conf
         if self.state.interrupted:
-            raise RefusedError("A rollout was interrupted.", next_step="Run `corotui recover` first.")
+            raise RefusedError(
+                f"A change is unfinished: {self.state.interrupted}.", next_step="Run `corotui recover` first."
+            )
         running = plan.current_conf or conf
         if not plan.is_empty and not only_device_differs(conf, running):
             raise RefusedError(

@@ -281,6 +281,13 @@ def test_report_includes_rollouts_generations_and_events(
     assert (event.what, event.details) == (left.text, (left.detail,))
 
 
+@pytest.mark.parametrize("name", ["corosync.conf", "cluster.toml", ".corotui/../corosync.conf", ".corotui/state.db"])
+def test_report_does_not_replace_a_file_of_the_cluster_directory(recorded: Path, name: str, capsys) -> None:
+    use(connect=FakeConnections(recorded_nodes()))
+    assert main(["report", str(recorded), "-o", str(recorded / name)]) == 2
+    assert "belongs to the cluster directory" in capsys.readouterr().err
+
+
 def test_writing_report_to_a_missing_directory_prints_the_os_error(
     recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

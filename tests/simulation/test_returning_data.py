@@ -21,6 +21,16 @@ def test_start_of_a_crashed_former_primary_is_refused_with_any_flag(start: Start
     driver.accept("start node1")
 
 
+def test_standby_does_not_end_on_a_node_whose_database_has_crashed(start: Start) -> None:
+    driver = start("pair")
+    driver.accept("standby node2")
+    driver.cluster.nodes["node2"].stored_data = OUTPUTS["crashed-primary"]
+    driver.cluster.nodes["node1"].stored_data = OUTPUTS["promoted"]
+    assert driver.refusal_codes("unstandby", "node2") == ["data-diverged"]
+    driver.cluster.nodes["node2"].stored_data = OUTPUTS["copied"]
+    driver.run("unstandby", "node2", "--yes")
+
+
 def test_pacemaker_is_not_started_if_the_query_of_the_data_fails(start: Start) -> None:
     driver = start("pair")
     driver.accept("stop node1")

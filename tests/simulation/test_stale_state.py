@@ -136,3 +136,31 @@ def test_plan_does_not_start_pgsql_while_its_lock_file_exists(start: Start, lock
     plan = driver.plan("unstandby", "node3")
     assert [item["node"] for item in plan["impact"]["actions"] if item["resource"] == "db"] == starts
     assert any("PGSQL.lock" in warning for warning in plan["warnings"]) == bool(lock)
+
+
+UNIT = replace(SINGLE, resources=primitive("db", "systemd:app"))
+
+
+@pytest.mark.parametrize("layout", [SINGLE, UNIT], ids=["agent", "unit"])
+def test_pacemaker_is_not_started_beside_a_second_instance(start: Start, layout) -> None:
+    driver = start(layout)
+    driver.place_service("node1")
+    driver.accept("stop node3")
+    node = driver.cluster.nodes["node3"]
+    running, name = (node.units, "app") if layout is UNIT else (node.roles, "db")
+    running[name] = 0.0 if layout is UNIT else STARTED
+    assert driver.refusal_codes("start", "node3") == ["resource-twice"]
+    del running[name]
+    driver.run("start", "node3", "--yes")
+
+
+@pytest.mark.parametrize("line", ["reboot node3", "failover-test --case isolate --node node3"])
+def test_node_does_not_boot_with_an_enabled_unit_of_a_resource(start: Start, line: str) -> None:
+    driver = start(UNIT)
+    driver.place_service("node1")
+    node = driver.cluster.nodes["node3"]
+    node.files["/etc/enabled/app"] = (0o644, b"")
+    assert "resource-twice" in driver.refusal_codes(*line.split())
+    del node.files["/etc/enabled/app"]
+    driver.run(*line.split(), "--dry-run", code=0 if "reboot" in line else 4)
+    assert "resource-twice" not in str(driver.last.documents)

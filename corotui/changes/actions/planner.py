@@ -20,6 +20,7 @@ from corotui.changes.actions.requests import (
 )
 from corotui.changes.actions.settings import plan_cleanup, plan_maintenance, plan_standby
 from corotui.changes.actions.target import interrupted_setback
+from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
@@ -42,10 +43,13 @@ from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.commands import scenario_commands
 from corotui.stack.pacemaker.data_loss import worst_data_impacts
+from corotui.stack.pacemaker.graph import ActionKind
 from corotui.stack.pacemaker.placement import settled_scores
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import Simulate, Simulation, simulate
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.stack.replication.repair import fatal_starts, promoted_nodes
+from corotui.stack.replication.stored import query_stored, read_copies
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +70,20 @@ Forecaster = Callable[[Sample, Simulate], Awaitable[Forecast]]
 async def plan_action(request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
     """Return the plan of an action. Raises UsageError for an unknown node or service, and the errors of `Shell.run`."""
     plan = await plan_with(partial(forecast_action, request), request, situation, shells)
+    plan = replace(plan, failed_checks=(*await _refuse_fatal_starts(plan, shells), *plan.failed_checks))
     moving = {item.service for item in plan.impact.services if item.effect is ServiceEffect.SWITCHES_OVER}
     checks = [item for item in situation.inputs.cluster.services if item.name in moving]
     return replace(plan, configured_probe=configured_probe(checks))
+
+
+async def _refuse_fatal_starts(plan: ActionPlan, shells: Shells) -> list[Refusal]:
+    """Refuse to let Pacemaker start a database that would get its node fenced."""
+    assumed = plan.assumed
+    starts = {(action.resource, action.node) for action in plan.impact.actions if action.kind is ActionKind.START}
+    databases = [database for database in assumed.databases if database.resource in dict(starts)]
+    stored = read_copies(await query_stored(shells, databases, assumed.all_names))
+    fatal = fatal_starts(stored, promoted_nodes(assumed.pacemaker), [node for _, node in starts])
+    return [refuse_fatal_start(item) for item in fatal if (item.data.database.resource, item.data.node) in starts]
 
 
 async def plan_with(

@@ -20,6 +20,7 @@ from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.data import data_impacts, with_replicas_of
 from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.engine.predict.prediction import failed_simulation, fault_impact, release_risks
+from corotui.engine.predict.second_instances import refuse_enabled
 from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.stages import Stage
 from corotui.engine.predict.takeovers import takeover_risks
@@ -57,6 +58,8 @@ async def plan_failover(
     warnings = list(refusals.return_warnings(cases, inputs))
     if inputs.sample is not None:
         checks += refuse_unmanaged(emptied, inputs.sample.state)
+        booting = {case.nodes[0]: case.pacemaker_name for case in cases if case.fencing is not None}
+        checks += await refuse_enabled(inputs.sample.state, inputs.sample.cib.config, shells, booting)
         warnings += move_warnings(emptied, inputs.sample.state)
         if not request.nodes and (remote := inputs.sample.cib.config.remote_machines):
             warnings.append(describe_untested_remotes(remote))

@@ -30,6 +30,7 @@ from corotui.engine.predict.inputs import is_proxmox
 from corotui.engine.predict.pacemaker_state import read_settled
 from corotui.engine.predict.prediction import Prediction, Predictor, failed_simulation
 from corotui.engine.predict.sample import Sample
+from corotui.engine.predict.second_instances import refuse_enabled
 from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.takeovers import agent_warnings, has_election, takeover_risks
@@ -88,6 +89,9 @@ async def plan_reboot(
         *refusals.refuse_impact(restart.impact),
         *(refuse_unmanaged(cycles, sample.state) if sample and not sample.state.maintenance else ()),
     ]
+    if sample is not None:
+        booting = {cycle.node: cycle.pacemaker_name for cycle in cycles if cycle.pacemaker_name}
+        checks += await refuse_enabled(sample.state, sample.cib.config, shells, booting)
     if not names and skipped:
         checks = []
     if final := _final(checks):

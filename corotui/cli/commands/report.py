@@ -13,7 +13,7 @@ from corotui.diagnosis.doctor.report import render_page, write_document
 from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD
 from corotui.diagnosis.log_context.text import for_report
 from corotui.directory.files import write_private
-from corotui.errors import CorotuiError, is_known_error, known_errors
+from corotui.errors import CorotuiError, UsageError, is_known_error, known_errors
 from corotui.workflow.bundle import make_bundle
 from corotui.workflow.workflow import Workflow
 
@@ -27,6 +27,11 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes and write a report file."""
     path = Path(args.output)
     async with open_cluster(args, out) as workflow:
+        if workflow.directory.owns(path):
+            raise UsageError(
+                f"The report would replace {path}, which belongs to the cluster directory.",
+                next_step="Choose another name.",
+            )
         await workflow.nodes.connect()
         await workflow.doctor.diagnose_with_incidents(DEFAULT_PERIOD)
         new_lines = await workflow.logs.new_lines_of_diagnosis()

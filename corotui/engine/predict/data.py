@@ -83,7 +83,10 @@ def _switchover_impacts(
         elif replica.state is ReplicaState.IN_SYNC:
             # The redis agent demotes with REPLICAOF, which does not wait for the replicas as FAILOVER does.
             is_abrupt = traits_of(resource.agent).software is Software.REDIS
-            yield DataImpact(service, DataEffect.CURRENT if is_abrupt else DataEffect.KEPT, replica.describe(node))
+            reason = replica.describe(node)
+            if traits_of(resource.agent).is_postgresql:  # a promoted standby has them empty
+                reason += " (except for unlogged tables)"
+            yield DataImpact(service, DataEffect.CURRENT if is_abrupt else DataEffect.KEPT, reason)
         elif replica.state is not ReplicaState.UNKNOWN:
             yield DataImpact(service, DataEffect.AT_RISK, replica.describe(node))
         elif has_check and replica.is_unanswered:

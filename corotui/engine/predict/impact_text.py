@@ -37,7 +37,10 @@ _QUORUM = {
 _ROLLBACK = {
     Rollback.AUTOMATIC: "If a step fails, all nodes will be rolled back.",
     Rollback.FAILED_NODE: "If a node does not rejoin, it will get its previous packages, and the upgrade will stop.",
-    Rollback.CONSTRAINT: "If the move fails, its constraint will be removed, and Pacemaker will place the service.",
+    Rollback.CONSTRAINT: (
+        "If the move fails, its constraint will be removed, and Pacemaker will place the service. A failed stop can "
+        "get the node fenced."
+    ),
     Rollback.STOP: "After a failure, no further node will be changed until you run `corotui recover`.",
     Rollback.FAULT: "If a case fails, its fault will be removed and the test will stop. Services are not moved back.",
     Rollback.NONE: "There is no automatic rollback.",

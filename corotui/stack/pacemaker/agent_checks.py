@@ -50,9 +50,9 @@ async def check_instance(shell: Shell, resource: str, settings: tuple[str, ...])
     return (await _CHECK.run(shell, resource, *settings, purpose=Purpose.POLL)).exit_code
 
 
-async def is_stopped_outside(shell: Shell, resource: str, settings: tuple[str, ...]) -> bool:
-    """True if the agent finds its instance stopped, on a node without Pacemaker. Raises the errors of `Shell.run`."""
-    return (await _CHECK_OUTSIDE.run(shell, resource, *settings, purpose=Purpose.POLL)).exit_code == STOPPED
+async def check_outside(shell: Shell, resource: str, settings: tuple[str, ...]) -> int | None:
+    """Like `check_instance`, on a node whose Pacemaker is stopped."""
+    return (await _CHECK_OUTSIDE.run(shell, resource, *settings, purpose=Purpose.POLL)).exit_code
 
 
 async def request_probe(shell: Shell, resource: str, node: str) -> CommandResult:

@@ -82,6 +82,10 @@ class AgentTraits:
         """True if corotui knows what the agent does in a failover."""
         return bool(self.source)
 
+    @property
+    def is_postgresql(self) -> bool:
+        return self.software in (Software.PAF, Software.PGSQL)
+
     def needs_registration(self, parameters: Mapping[str, str]) -> bool:
         """True if a former primary stays out of the replication after a takeover."""
         return bool(self.registration) and not is_true(parameters.get(self.registration, ""))

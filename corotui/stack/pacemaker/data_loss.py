@@ -5,7 +5,7 @@ from dataclasses import field
 from enum import StrEnum
 
 from corotui.classes import dataclass
-from corotui.stack.pacemaker.agents import Software, traits_of
+from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 
@@ -52,8 +52,8 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
     if not traits.has_data:
         return
     reason = "the replication is synchronous"
-    if traits.software in (Software.PAF, Software.PGSQL):  # the server does not show the settings of other sessions
-        reason += " (except for sessions that turn synchronous_commit off)"
+    if traits.is_postgresql:  # the server does not show the settings of other sessions
+        reason += " (except for unlogged tables, and sessions that turn synchronous_commit off)"
     complete = []
     for node, replica in resource.replicas.items():
         if replica.commits_wait and replica.state is ReplicaState.IN_SYNC:

@@ -478,6 +478,22 @@ def _clear_bans(root: ET.Element, resource: str) -> None:
         _remove(constraints, is_from_command)
 
 
+def _is_last_failure(operation: ET.Element) -> bool:
+    return operation.get("id", "").endswith("_last_failure_0")
+
+
+def _ends_with_failure(history: ET.Element) -> bool:
+    """True if nothing has succeeded since a monitor has failed, as with `on-fail=ignore` or `block`."""
+
+    def order(operation: ET.Element) -> tuple[int, int, bool]:
+        # A recurring monitor keeps its call ID when its result changes.
+        call, changed = (parse_int(operation.get(name, "")) or 0 for name in ("call-id", "last-rc-change"))
+        return call, changed, _is_last_failure(operation)
+
+    last = max(history, key=order, default=None)
+    return last is not None and _is_last_failure(last) and last.get("rc-code") not in _SUCCESS_CODES
+
+
 def _clean_up(root: ET.Element, resource: str, node: str) -> None:
     """Clear the failures of a resource, or of all members of a group or clone, on one node or on all nodes."""
     configured = [element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource]
@@ -493,6 +509,7 @@ def _clean_up(root: ET.Element, resource: str, node: str) -> None:
     for history in histories:
         if resource_id(history.get("id", "")) not in names:
             continue
-        _remove(history, lambda operation: operation.get("id", "").endswith("_last_failure_0"))
-        if any(operation.get("rc-code") not in _SUCCESS_CODES for operation in history):
+        is_failing = _ends_with_failure(history)
+        _remove(history, _is_last_failure)
+        if is_failing or any(operation.get("rc-code") not in _SUCCESS_CODES for operation in history):
             history[:] = []  # Pacemaker probes the resource again, and the simulation assumes that it is stopped

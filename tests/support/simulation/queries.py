@@ -367,6 +367,9 @@ class Queries:
     def check_outside(self, resource: str, *_settings: str) -> Reply:
         return Reply(exit_code=MONITOR_CODES[self._node.roles.get(resource)])
 
+    def resource_units(self, *units: str) -> Sections:
+        return {"units": "".join(self._unit(unit.removesuffix(".service")) for unit in units)}
+
     def boot_state(self) -> Reply:
         node = self._node
         system = "stopping" if node.is_shutting_down else "running"

@@ -33,7 +33,7 @@ from corotui.engine.record.journal import RESOURCES
 from corotui.engine.step_effect import LiveCluster, Outlook
 from corotui.errors import CorotuiError, NodeUnreachableError, WorkError
 from corotui.ssh.fanout import NodeResults, attempts, on_each
-from corotui.stack.pacemaker.agent_checks import check_settings, is_stopped_outside
+from corotui.stack.pacemaker.agent_checks import STOPPED, check_outside, check_settings
 from corotui.stack.pacemaker.commands import maintenance_command
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.query import fetch_pacemaker
@@ -300,7 +300,7 @@ async def _has_lost_service(run: RolloutRun, detached: Collection[str], sample: 
             continue
         settings = check_settings(resource, sample.cib.config)
         with suppress(CorotuiError):
-            if await is_stopped_outside(run.shells.shell(hosts[0]), resource.name, settings):
+            if await check_outside(run.shells.shell(hosts[0]), resource.name, settings) == STOPPED:
                 return True
     return False
 

@@ -24,6 +24,7 @@ lazy from corotui.diagnosis.doctor.collect.context import DiagnosisContext, buil
 lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 lazy from corotui.diagnosis.incidents.live import find_incidents
 lazy from corotui.diagnosis.incidents.model import IncidentReport
+lazy from corotui.engine.predict.second_instances import refuse_running
 
 _LOG_TIMEOUT = 20.0  # seconds, as for the doctor
 
@@ -36,6 +37,7 @@ def needs_ring(inputs: PlanInputs) -> bool:
 
 async def with_diagnosis(plan: Plan, shells: Shells, inputs: PlanInputs, repaired: Collection[str] = ()) -> Plan:
     """Return the plan with a refusal for each such error. The change first repairs the nodes in `repaired`."""
+    plan = await _with_second_instances(plan, shells, inputs)
     moves = (*STARTS, ServiceAction.RELOAD)
     is_split = inputs.ring is not None and any(finding.code == SPLIT_BRAIN for finding in inputs.ring.findings)
     can_merge = is_split and any(node.service_action in moves for node in plan.nodes)
@@ -58,13 +60,27 @@ async def with_diagnosis(plan: Plan, shells: Shells, inputs: PlanInputs, repaire
     return replace(plan, failed_checks=(*refusals, *plan.failed_checks))
 
 
+async def _with_second_instances(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
+    state = plan.assumed.pacemaker
+    cib = stack_of(inputs.snapshots).cib
+    names = {name: plan.assumed.all_names.get(name, name) for name in _stopped_pacemakers(plan, inputs)}
+    # The end of maintenance mode checks all nodes itself.
+    if not names or state is None or cib is None or state.maintenance:
+        return plan
+    return replace(plan, failed_checks=(*await refuse_running(state, cib, shells, names), *plan.failed_checks))
+
+
+def _stopped_pacemakers(plan: Plan, inputs: PlanInputs) -> list[str]:
+    """Return the nodes on which the plan starts a stopped Pacemaker."""
+    return [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
+
+
 def _fenceable_starts(plan: Plan, inputs: PlanInputs) -> tuple[str, ...]:
     """Return the Pacemaker names of the former members on which Pacemaker starts, if a failure would fence them."""
     cib = stack_of(inputs.snapshots).cib
     if cib is None or not cib.agents or not cib.is_fencing_enabled:
         return ()
-    stopped = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
-    names = [plan.assumed.all_names.get(name, name) for name in stopped]
+    names = [plan.assumed.all_names.get(name, name) for name in _stopped_pacemakers(plan, inputs)]
     return tuple(name for name in names if name in cib.node_names.values())
 
 

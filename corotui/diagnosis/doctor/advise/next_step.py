@@ -177,7 +177,7 @@ def _blockers(context: DiagnosisContext, state: Pacemaker | None, view: Pacemake
     """Yield what Pacemaker is waiting for."""
     reachable = [node for node in context.nodes if node.reachable]
     if context.stored and not any(node.facts.pacemaker_running for node in reachable):
-        yield "Pacemaker is not running on any reachable node, so no service is started."
+        yield "Pacemaker is not running on any reachable node, so nothing starts or recovers a service."
     if state is None or state.standing is not PacemakerStatus.KNOWN:
         return
     unclean = [node.name for node in state.nodes if node.unclean]
