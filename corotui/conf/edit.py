@@ -426,7 +426,7 @@ def describe_quorum_adjustments(before: Document, after: Document) -> tuple[str,
     was = option_value(before, "quorum.two_node")
     now = option_value(after, "quorum.two_node")
     if now == "1" != was:
-        notes.append("two_node will be enabled if both nodes can be fenced.")
+        notes.append("two_node is used only if both nodes can be fenced.")
     elif was != now:
         notes.append(f"two_node will be removed, because it requires 2 nodes, not {len(conf_nodes(after))}.")
     was = option_value(before, "quorum.expected_votes")

@@ -257,3 +257,13 @@ def test_three_nodes_get_a_quorum_device_only_with_a_chosen_algorithm(start: Sta
     assert b"device {" not in driver.directory.read_conf()
     driver.run("qdevice", "add", ARBITER, "--algorithm", "lms", "--yes")
     assert b"algorithm: lms" in driver.directory.read_conf()
+
+
+@pytest.mark.parametrize(("layout", "code"), [("promotable", 4), ("unfenced", 0)])
+def test_reload_of_the_encryption_needs_a_flag_if_a_dropped_node_would_be_fenced(start, layout, code) -> None:
+    driver = start(layout)
+    conf = driver.directory.corosync_conf
+    conf.write_bytes(conf.read_bytes().replace(b"crypto_hash: sha256", b"crypto_hash: sha512"))
+    plan = driver.plan("apply", code=code)
+    assert [refusal["code"] for refusal in plan["refusals"]] == ["reset"] * bool(code)
+    assert "a node can leave the cluster" in str(plan)

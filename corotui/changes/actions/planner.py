@@ -73,6 +73,9 @@ async def plan_action(request: ActionRequest, situation: Situation, shells: Shel
     plan = replace(plan, failed_checks=(*await _refuse_fatal_starts(plan, shells), *plan.failed_checks))
     moving = {item.service for item in plan.impact.services if item.effect is ServiceEffect.SWITCHES_OVER}
     checks = [item for item in situation.inputs.cluster.services if item.name in moving]
+    is_tested = any(item.check or item.probe or item.probe_command for item in checks)
+    if isinstance(request, MoveRequest) and moving and request.probe is None and not is_tested:
+        plan = replace(plan, result=f"{plan.result} Clients were not tested.")
     return replace(plan, configured_probe=configured_probe(checks))
 
 

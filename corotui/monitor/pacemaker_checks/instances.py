@@ -7,7 +7,14 @@ from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.health import HealthKind, pacemaker_problems
-from corotui.monitor.pacemaker_checks.codes import FAILED, INSTANCE_MISSING, NO_FAILOVER, STANDBY_UNFIT, WRITES_BLOCKED
+from corotui.monitor.pacemaker_checks.codes import (
+    FAILED,
+    INSTANCE_MISSING,
+    NO_FAILOVER,
+    RUNS_TWICE,
+    STANDBY_UNFIT,
+    WRITES_BLOCKED,
+)
 from corotui.monitor.pacemaker_checks.disabled_addresses import enabling_remedies
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
 from corotui.monitor.pacemaker_checks.failures import logged_quotes
@@ -55,6 +62,9 @@ def instance_findings(view: PacemakerView, found: Sequence[Finding]) -> Iterator
         if kind is HealthKind.STANDBY_UNFIT:
             # Nothing is known about an instance on an offline node, which has a finding of its own.
             rated = [node for node in nodes if node in view.state.online_names]
+            if any(finding.code == RUNS_TWICE and finding.place == name for finding in found):
+                # Each primary has diverged from the other one. Only the operator knows whose writes count.
+                rated = [node for node in rated if node not in resource.promoted]
             broken = [node for node in rated if resource.replicas[node].state.is_fault]
             yield from (_replication_finding(view, resource, node) for node in broken)
             yield from _missing_instances(view, resource, kind, [node for node in rated if node not in broken])

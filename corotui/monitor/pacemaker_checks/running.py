@@ -116,6 +116,7 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
         f"Check on {confirmed} whether the service is really {role}. If so, stop the instance that clients do not use, "
         f"and check the data. If not, correct what its monitor tests. {retry_step(resource)}"
     )
+    is_left_alone = resource.blocked or not resource.managed or view.state.maintenance
     return Finding(
         Severity.ERROR,
         RUNS_TWICE,
@@ -123,7 +124,7 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
         place=resource.name,
         why=why,
         evidence=obstacle_evidence(view, resource, failures),
-        remedies=(Remedy(f"leave only one instance of {resource.name}", manual=manual),) if resource.blocked else (),
+        remedies=(Remedy(f"leave only one instance of {resource.name}", manual=manual),) if is_left_alone else (),
         basis=REPORTED,
     )
 

@@ -68,6 +68,8 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
             yield DataImpact(service, DataEffect.AT_RISK, replica.describe(node))
         elif replica.commits_wait is None:
             yield DataImpact(service, DataEffect.UNKNOWN, f"it is unknown whether commits wait for {node}")
+        elif replica.detail:
+            yield DataImpact(service, DataEffect.AT_RISK, f"commits do not wait for {node} ({replica.detail})")
         else:
             lag = f", and {node} is {replica.lag} behind" if replica.lag else ""
             yield DataImpact(service, DataEffect.AT_RISK, f"the replication is asynchronous{lag}")

@@ -2,12 +2,13 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from posixpath import dirname
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import decode
+from corotui.cluster.text import visible_line
 from corotui.patterns import regex
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.stack.replication.client import MAX_DELAY, Client, ReplicationPeers, Reply
@@ -31,6 +32,8 @@ SELECT jsonb_build_object('is_standby', true, 'system', :'system', 'timeline', :
   'silence', (SELECT extract(epoch FROM now() - last_msg_receipt_time) FROM pg_stat_get_wal_receiver()),
   'age', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
   'is_suspended', coalesce(current_setting('corotui.suspended', true), '') <> '',
+  'synchronous_names', current_setting('synchronous_standby_names'),
+  'is_read_only', current_setting('default_transaction_read_only') = 'on',
   'is_paused', pg_is_wal_replay_paused(),
   'is_delayed', coalesce(current_setting('recovery_min_apply_delay', true), '0') <> '0',
   'is_restoring', pg_last_wal_receive_lsn() IS NULL AND (current_setting('primary_conninfo', true) = '') IS NOT TRUE,
@@ -47,6 +50,7 @@ SELECT jsonb_build_object('is_standby', false, 'system', :'system', 'timeline', 
   'segment_size', (SELECT bytes_per_wal_segment FROM pg_control_init()),
   'synchronous_names', current_setting('synchronous_standby_names'),
   'is_suspended', coalesce(current_setting('corotui.suspended', true), '') <> '',
+  'is_read_only', current_setting('default_transaction_read_only') = 'on',
   'skips_waiting', current_setting('synchronous_commit') IN ('off', 'local') OR EXISTS
     (SELECT FROM pg_db_role_setting WHERE setconfig::text ~* 'synchronous_commit=(off|local|false|no|0)'),
   'waiting', (SELECT count(*) FROM pg_stat_get_activity(NULL)
@@ -94,6 +98,7 @@ class _Server:
     """Seconds since the commit of the last transaction that a standby has replayed."""
     is_paused: bool = False
     is_delayed: bool = False
+    is_read_only: bool = False
     is_restoring: bool = False
     """True while a standby replays WAL files, before it first tries to connect."""
     has_backlog: bool = False
@@ -148,9 +153,9 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     primary = _parse(replies[primary_node])
     if primary.is_standby:
         return Replica(detail=f"PostgreSQL on {primary_node} is not a primary")
-    sender = next((item for item in primary.senders if item.name.lower() == node.lower()[:_NAME_LENGTH]), None)
+    sender = next((item for item in primary.senders if item.name.lower() == _sender_name(node)), None)
     if replies[node].exit_code != 0:
-        return _with_commits(replies[node].as_unknown(node), primary, sender)
+        return _with_commits(replies[node].as_unknown(node), primary, sender, replies)
     standby = _parse(replies[node])
     if not standby.is_standby:
         return Replica(ReplicaState.DIVERGED, "it runs as a second primary", commits_wait=False)
@@ -160,6 +165,9 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     lag = max(0, primary.position - position)
     delay = sender.delay if sender and lag else None
     state, detail = _state(standby, sender, delay or 0.0, lag)
+    if state is ReplicaState.IN_SYNC and (reason := _unwritable(node, standby, primary, replies)):
+        state = ReplicaState.NOT_A_CANDIDATE
+        detail = reason
     if state.is_fault and lag:
         delay = standby.age  # replay_lag changes only while the standby answers
     replica = Replica(state, detail, lag, delay, is_suspended=primary.is_suspended or standby.is_suspended)
@@ -167,7 +175,7 @@ def _evaluate(node: str, primary_node: str, replies: Mapping[str, Reply]) -> Rep
     is_stuck = state is ReplicaState.DISCONNECTED and sender is None
     if is_stuck and lacks_wal(standby.lineage, primary.lineage):
         replica = replace(replica, detail="the primary has removed WAL that it needs", lacks_wal=True)
-    return _with_commits(replica, primary, sender)
+    return _with_commits(replica, primary, sender, replies)
 
 
 def _parse(reply: Reply) -> _Server:
@@ -196,10 +204,32 @@ def _state(standby: _Server, sender: _Sender | None, delay: float, lag: int) -> 
     return ReplicaState.IN_SYNC, ""
 
 
-def _with_commits(replica: Replica, primary: _Server, sender: _Sender | None) -> Replica:
+def _unwritable(node: str, standby: _Server, primary: _Server, nodes: Collection[str]) -> str:
+    """Return the standby's own setting that would stop all writes after its promotion, or ""."""
+    if standby.is_read_only and not primary.is_read_only:
+        return "default_transaction_read_only is on"
+    # If the primary has the same setting, a takeover changes nothing about who has to be connected.
+    if not standby.synchronous_names or standby.synchronous_names == primary.synchronous_names:
+        return ""
+    others = {*map(_sender_name, nodes), *(sender.name.lower() for sender in primary.senders)} - {_sender_name(node)}
+    if not any(is_synchronous_candidate(name, standby.synchronous_names) for name in others):
+        return "its synchronous_standby_names lists no other running instance"
+    return ""
+
+
+def _sender_name(node: str) -> str:
+    return node.lower()[:_NAME_LENGTH]
+
+
+def _with_commits(replica: Replica, primary: _Server, sender: _Sender | None, nodes: Collection[str]) -> Replica:
     if sender is None or sender.sync_state not in ("sync", "quorum") or primary.skips_waiting:
         return replace(replica, commits_wait=False)
     candidates = {item.name for item in primary.senders if item.sync_state != "async" and item.state == "streaming"}
+    # A receiver such as pg_receivewal confirms commits too, but cannot take over.
+    strangers = sorted(name for name in candidates if name.lower() not in map(_sender_name, nodes))
+    if len(strangers) >= _required_standbys(primary):
+        detail = replica.detail or f"{visible_line(strangers[0])} can confirm commits in its place"
+        return replace(replica, commits_wait=False, detail=detail)
     spares = max(0, len(candidates) - _required_standbys(primary))
     return replace(replica, commits_wait=True, spares=spares, is_in_quorum=sender.sync_state == "quorum")
 
@@ -209,7 +239,7 @@ def is_synchronous_candidate(node: str, synchronous_names: str) -> bool:
     method = _REQUIRED.match(synchronous_names)
     listed = _LISTED_NAME.findall(synchronous_names, method.end() if method else 0)
     names = {(quoted or plain).lower() for quoted, plain in listed}
-    return "*" in names or node.lower()[:_NAME_LENGTH] in names
+    return "*" in names or _sender_name(node) in names
 
 
 def _required_standbys(primary: _Server) -> int:

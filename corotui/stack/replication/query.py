@@ -193,7 +193,8 @@ def _evaluate(resource: Resource, replies: Mapping[str, Reply]) -> dict[str, Rep
         except ValueError, LookupError, TypeError:
             replica = Replica(detail="the query printed unexpected output")
         replicas[node] = replace(replica, source=client.source, taken_at=time.time())
-    with suppress(ValueError, LookupError, TypeError):
-        if client.blocks_writes and client.blocks_writes(replies[primaries[0]]):
-            replicas.setdefault(primaries[0], Replica(blocks_writes=True))
+    for node in primaries:
+        with suppress(ValueError, LookupError, TypeError):
+            if client.blocks_writes and client.blocks_writes(replies[node]):
+                replicas[node] = replace(replicas.get(node, Replica()), blocks_writes=True)
     return replicas

@@ -34,6 +34,7 @@ from corotui.stack.pacemaker.holds import RepairHold
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.workflow.fix_plan import FixPlan
 from tests.support import console_states, overviews
 from tests.support.cibs import cib, promotable
@@ -246,3 +247,18 @@ def test_end_of_a_hold_on_galera_is_a_decision() -> None:
     context = replace(context, nodes=(context.nodes[0], replace(holder, pacemaker=online), context.nodes[2]))
     (held,) = data_findings(context)
     assert "grastate.dat" in held.decision.consequence
+
+
+def test_of_two_primaries_none_is_chosen_and_hanging_writes_are_still_reported() -> None:
+    both = replace(DB, promoted=("node1", "node2"), managed=False)
+    config = replace(overviews.scores(1000, 1001, 990), resources={"pgsql": ResourceConfig()})
+    ring = overviews.with_services(both, VIP, POWER, cib=config).ring
+    second = Replica(
+        ReplicaState.DIVERGED, "it runs as a second primary", source=ReplicaSource.POSTGRESQL, taken_at=NOW
+    )
+    answers = {"node1": second, "node2": replace(second, blocks_writes=True)}
+    status = with_redundancy(ring.pacemaker, ring.cib, {("pgsql", both.serving): answers})
+    ring = with_pacemaker(console_states.ring().ring, status, ring.cib)
+    assert "clients do not use" in finding_of(ring, "resource-twice").remedies[0].manual
+    assert finding_of(ring, "writes-blocked")
+    assert [finding for finding in ring.findings if "second primary" in finding.what] == []

@@ -207,7 +207,7 @@ async def test_cleanup_of_a_blocked_resource_warns_of_a_fencing_only_if_that_is_
 
 async def test_cleanup_of_an_ignored_failure_shows_the_restart_of_what_depends_on_it(tools: Tools) -> None:
     monitor = f"<operations>{element('op', name='monitor', interval='10s', on_fail='ignore')}</operations>"
-    order = element("rsc_order", id="db-first", first="db", then="web")
+    order = element("rsc_order", first="db", then="web")
     text = tools.started(cib(primitive("db", inner=monitor) + primitive("web"), prefer("db", "node1") + order))
     plan = await plan_of(tools, with_result(text, "db", "node1", "monitor", 7), CleanupRequest("db"))
     assert ("restart", "web") in [(action.kind, action.resource) for action in plan.impact.actions]

@@ -14,7 +14,7 @@ RECORDED = json.loads((Path(__file__).parents[2] / "fixtures/replication/postgre
 def answer(case="healthy", node="node2", primary="node1", *, standby=None, source=None, sender=None):
     server = RECORDED[case][primary] | (source or {})
     server["senders"] = [item | (sender or {}) for item in server["senders"]]
-    documents = {primary: server, node: RECORDED[case][node] | (standby or {})}
+    documents = RECORDED[case] | {primary: server, node: RECORDED[case][node] | (standby or {})}
     return PAF.evaluate(node, primary, {name: Reply((json.dumps(item),), 0) for name, item in documents.items()})
 
 
@@ -53,6 +53,10 @@ SLOW = {"position": 1, "delay": 20}
         ({"standby": {"is_standby": False}}, "diverged"),
         ({"standby": {"system": "1"}}, "diverged"),
         ({"source": {"is_standby": True}}, "unknown"),
+        ({"standby": {"is_read_only": True}}, "not-a-candidate"),
+        ({"standby": {"is_read_only": True}, "source": {"is_read_only": True}}, "in-sync"),
+        ({"standby": {"synchronous_names": "FIRST 1 (olddb, node2)"}}, "not-a-candidate"),
+        ({"standby": {"synchronous_names": "FIRST 1 (NODE1)"}}, "in-sync"),
     ],
 )
 def test_variant(changes: dict, state: str) -> None:
@@ -71,6 +75,17 @@ def test_variant(changes: dict, state: str) -> None:
 def test_commits_wait_only_for_a_synchronous_standby(changes: dict, expected: tuple) -> None:
     replica = answer(**changes)
     assert (replica.commits_wait, replica.spares) == expected
+
+
+@pytest.mark.parametrize(
+    ("names", "sync_state", "commits_wait"),
+    [("ANY 1 (*)", "quorum", False), ("ANY 2 (*)", "quorum", True), ("ANY 1 (node2, node3)", "async", True)],
+)
+def test_commits_do_not_wait_for_a_node_if_an_archiver_can_confirm_them(names, sync_state, commits_wait) -> None:
+    senders = RECORDED["healthy"]["node1"]["senders"]
+    archiver = senders[0] | {"name": "pg_receivewal", "sync_state": sync_state}
+    replica = answer(source={"senders": [*senders, archiver], "synchronous_names": names})
+    assert (replica.commits_wait, "pg_receivewal" in replica.detail) == (commits_wait, not commits_wait)
 
 
 @pytest.mark.parametrize(

@@ -39,6 +39,7 @@ from corotui.cluster.model import Cluster
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.summary import file_mode
+from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.declaration import ONLY_NODES, OtherSources
 from corotui.engine.nodes.node_plan import ROOT_READABLE, ConfAction, KeyAction, NodePlan, ServiceAction
 from corotui.engine.nodes.snapshot import take_snapshot, take_snapshots
@@ -158,7 +159,12 @@ def make_plan(given: PlanInputs) -> Plan:
         plan,
         summary=tuple(sentences),
         report=PlanReport(find_drift(inputs), describe_needs(actions), steps, revert),
-        failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs), *inputs.additions.refusals),
+        failed_checks=(
+            *find_refusals(inputs, plan),
+            *find_key_refusals(inputs),
+            *_encryption_refusals(inputs, plan),
+            *inputs.additions.refusals,
+        ),
         warnings=(*plan.warnings, *_warnings(inputs, plan), *dropped_guests(plan, inputs)),
     )
 
@@ -248,13 +254,33 @@ def _plan_node(
     )
 
 
+_UNEVEN_SWITCH = (
+    "The nodes do not switch their encryption simultaneously, so a node can leave the cluster for some seconds."
+)
+
+
+def _may_drop_node(inputs: PlanInputs, plan: Plan) -> bool:
+    return plan.reloads_encryption and len(inputs.main_ring) > 1
+
+
+def _resets_lost_nodes(inputs: PlanInputs) -> bool:
+    cib = stack_of(inputs.snapshots).cib
+    runs_pacemaker = any(inputs.snapshots[name].pacemaker.running for name in inputs.main_ring)
+    return runs_pacemaker and cib is not None and cib.is_fencing_enabled and bool(cib.devices or cib.has_watchdog)
+
+
+def _encryption_refusals(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
+    if _may_drop_node(inputs, plan) and _resets_lost_nodes(inputs):
+        next_step = "Run `corotui stop` before the change, or use --allow-reset to proceed."
+        yield Refusal(
+            "reset", f"{_UNEVEN_SWITCH} Pacemaker would fence it.", next_step=next_step, override=Override.RESET
+        )
+
+
 def _warnings(inputs: PlanInputs, plan: Plan) -> Iterator[str]:
     yield from quorum_rule_warnings(inputs)
-    if plan.reloads_encryption and len(inputs.main_ring) > 1:
-        yield (
-            "The nodes do not switch their encryption settings simultaneously. A node can leave the cluster for some "
-            "seconds, and would be fenced if fencing is active."
-        )
+    if _may_drop_node(inputs, plan) and not _resets_lost_nodes(inputs):
+        yield _UNEVEN_SWITCH
     for node in plan.nodes:
         present = inputs.summary_on(node.name)
         if present is None or present.is_package_sample or not node.gets_conf or node.was_running:
