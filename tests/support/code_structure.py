@@ -53,7 +53,7 @@ def repeated_classes(source: Source) -> dict[str, list[str]]:
 
 
 def imports(source: Source) -> dict[str, set[str]]:
-    """Return the package's modules that each module imports, including under TYPE_CHECKING and inside functions."""
+    """Return the package's modules that each module imports, including the lazy ones."""
     graph: dict[str, set[str]] = {module: set() for module in source.trees}
     for module, node in source.nodes():
         if isinstance(node, ast.Import):
