@@ -1,6 +1,7 @@
 """Run the README's test command as a newcomer does: in a clean clone, on a minimal Debian, as an ordinary user.
 
 Run this script as root, with the Python of `.venv`. The clone has HEAD and the uncommitted changes of tracked files.
+The Python that `.venv` was made from becomes `python3`, so it must also run from another directory.
 The system lives in private namespaces and in memory, so nothing is left of it, even after SIGKILL.
 """
 
@@ -21,14 +22,14 @@ from corotui.practice.subprocesses import die_with_parent, search_path
 
 COMMAND = "python3 -m tests --yes"
 PACKAGES = ("python3", "openssh-client", "sudo", "ca-certificates")
-"""What the README requires, and the certificates for a mirror with HTTPS."""
+"""What the README requires, and the certificates for a mirror with HTTPS. Debian's older Python stays in /usr/bin."""
 CACHE = Path("/var/cache/corotui-tests")
 _PIP_SETTINGS = ("index-url", "proxy", "trusted-host", "timeout", "default-timeout")
 _PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy")
 
 _ENTER = r"""
-image=$1 checkout=$2 work=$3 resolver=$4 inside=$5
-shift 5
+image=$1 checkout=$2 work=$3 resolver=$4 python=$5 inside=$6
+shift 6
 mount -t tmpfs -o mode=0755 newcomer "$work"
 cd "$work"
 mkdir upper overlay root
@@ -39,6 +40,10 @@ printf '127.0.0.1 localhost %s\n::1 localhost\n' "$(uname -n)" >etc/hosts
 
 git -c 'safe.directory=*' clone -q --no-local "$checkout" srv/corotui
 git -c 'safe.directory=*' -C "$checkout" diff --binary HEAD | git -C srv/corotui apply --allow-empty
+
+mkdir opt/python
+mount --bind -o ro "$python" opt/python
+ln -s /opt/python/bin/python3 usr/local/bin/python3
 
 mount -t proc proc proc
 mount -t sysfs -o ro sysfs sys
@@ -136,7 +141,7 @@ def main() -> int:
         return 1
     mount_point = CACHE / "newcomer"
     mount_point.mkdir(exist_ok=True)
-    places = [str(root), str(CHECKOUT), str(mount_point), image.resolver()]
+    places = [str(root), str(CHECKOUT), str(mount_point), image.resolver(), sys.base_prefix]
     user = "root" if args.root else "newcomer"
     command = shlex.join([*COMMAND.split(), *args.more])
     words = die_with_parent(["sh", "-euc", _ENTER, "sh", *places, _INSIDE, user, command])

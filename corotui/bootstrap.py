@@ -25,6 +25,8 @@ VENV = CHECKOUT / ".venv"
 PINS = CHECKOUT / ".ci" / "constraints.txt"
 NEWEST_PYTHON = (3, 15)
 """The newest Python for which all pinned libraries have wheels."""
+VENV_PACKAGE = f"python{sysconfig.get_python_version()}-venv"
+"""The Debian package for this interpreter. python3-venv belongs to the default Python, which may be older."""
 SMALL_LIBRARY = "asyncssh"
 """A small Python dependency that corotui downloads to test whether a package registry is reachable.
 
@@ -52,8 +54,8 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
     missing = [name for name in packages if not _installed(name)]
     venv_exists = (VENV / "bin" / "pip").exists()  # pip is installed last, so an incomplete .venv is recreated
     if not venv_exists and not _can_make_environments():
-        missing.insert(0, "python3-venv")
-    has_pip = "python3-venv" not in missing
+        missing.insert(0, VENV_PACKAGE)
+    has_pip = VENV_PACKAGE not in missing
     if has_pip and not is_ready:
         _require_registry(python if venv_exists else Path(sys.executable))
     if missing:
@@ -141,7 +143,7 @@ def _installed(package: str) -> bool:
 
 
 def _can_make_environments() -> bool:
-    # Without python3-venv, Debian's Python has the venv module but not ensurepip, which is needed to install pip.
+    # Without VENV_PACKAGE, Debian's Python has the venv module but not ensurepip, which is needed to install pip.
     return subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True, check=False).returncode == 0
 
 

@@ -80,7 +80,7 @@ def test_bootstrap_installs_python3_venv_package_if_venv_is_incomplete(
     monkeypatch.setattr(bootstrap, "_run", lambda *_: pytest.fail("python3-venv must be installed first"))
     with pytest.raises(SystemExit):
         bootstrap.run_in_venv("corotui", [])
-    assert requested == ["python3-venv"]
+    assert requested == [f"python3.{sys.version_info.minor}-venv"]
 
 
 @pytest.mark.parametrize(
