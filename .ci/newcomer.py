@@ -1,7 +1,7 @@
 """Run the README's test command as a newcomer does: in a clean clone, on a minimal Debian, as an ordinary user.
 
 Run this script as root, with the Python of `.venv`. The clone has HEAD and the uncommitted changes of tracked files.
-The Python that `.venv` was made from becomes `python3`, so it must also run from another directory.
+The Python that `.venv` was made from becomes `python3`. Its directory must contain the libraries that it needs.
 The system lives in private namespaces and in memory, so nothing is left of it, even after SIGKILL.
 """
 
@@ -41,9 +41,11 @@ printf '127.0.0.1 localhost %s\n::1 localhost\n' "$(uname -n)" >etc/hosts
 git -c 'safe.directory=*' clone -q --no-local "$checkout" srv/corotui
 git -c 'safe.directory=*' -C "$checkout" diff --binary HEAD | git -C srv/corotui apply --allow-empty
 
-mkdir opt/python
-mount --bind -o ro "$python" opt/python
-ln -s /opt/python/bin/python3 usr/local/bin/python3
+# Python keeps its path, because it may look for its time zones there. The path may be below /root.
+mkdir -p ".$python"
+chmod o+x root
+mount --bind -o ro "$python" ".$python"
+ln -s "$python/bin/python3" usr/local/bin/python3
 
 mount -t proc proc proc
 mount -t sysfs -o ro sysfs sys

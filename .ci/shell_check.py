@@ -40,6 +40,7 @@ def main() -> int:
     check = ["shellcheck", "--severity=warning", "--format=gcc"]
     own = [path for path in CI.iterdir() if path.is_file() and path.read_text().startswith("#!/usr/bin/env bash")]
     code = subprocess.run([*check, *own], check=False).returncode
+    code = subprocess.run([*check, "--shell=dash", CI / "single_file/header.sh"], check=False).returncode or code
     with tempfile.TemporaryDirectory() as folder:
         for text, name in embedded_scripts().items():
             Path(folder, name).write_text(text)

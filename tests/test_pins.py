@@ -47,7 +47,7 @@ def test_each_requirement_has_a_pin_within_its_range():
 
 def test_supported_pythons_are_the_same_everywhere():
     assert PYTHONS[-1] == ".".join(map(str, NEWEST_PYTHON))
-    assert f"pythons=({' '.join(PYTHONS)})" in (CHECKOUT / ".ci/package").read_text()
+    assert (CHECKOUT / ".ci/launcher.py").read_text().startswith(f"#!/usr/lib/corotui/bin/python{PYTHONS[-1]} ")
 
 
 def test_pins_are_added_to_the_constraints_of_the_user(tmp_path, monkeypatch):
