@@ -1,59 +1,93 @@
-"""Tests for the start of corotui.pyz. The archive has the real entry point, and stubs for corotui and its libraries."""
+"""Tests for the start of corotui.pyz. The file has the real header, and stubs for Python, corotui and its libraries."""
 
-import ast
-import json
 import os
+import runpy
+import shlex
+import shutil
+import signal
+import ssl
 import subprocess
 import sys
-import zipfile
 from pathlib import Path
 
 import pytest
 
-SOURCE = Path(__file__).parents[1] / ".ci/single_file"
-PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
-BUILD = {"machine": os.uname().machine, "glibc": "2.17", "pythons": [PYTHON]}
-PROGRAM = "import data, sys\ndef main():\n    print(data.__file__, data.TEXT, *sys.argv[1:])\n    sys.stdin.read()\n"
+from tests.support.code_structure import CHECKOUT
+
+PACK = runpy.run_path(str(CHECKOUT / ".ci/single_file/pack.py"))
+BUNDLE = runpy.run_path(str(CHECKOUT / ".ci/bundle_python.py"))
+PYTHON = f"python3.{sys.version_info.minor}"
+PROGRAM = f"""
+import os, sys
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(__file__) + "/../lib/{PYTHON}/site-packages")
+import data
+print(os.path.realpath(data.__file__), data.TEXT, *sys.argv[1:], flush=True)
+if sys.argv[1:] == ["environment"]:
+    print(*(f"{{name}}={{value}}" for name, value in os.environ.items()), sep="\\n")
+sys.stdin.read()
+"""
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the single file runs only on Linux")
 
 
 class SingleFile:
-    """Builds and starts an archive. `tmp_path` has its cache, and stands in for /var/tmp and /tmp."""
+    """Builds and starts the file. `tmp_path` has its cache, and stands in for /var/tmp and /tmp."""
 
     def __init__(self, tmp_path: Path) -> None:
         self.root = tmp_path
         self.path = tmp_path / "corotui.pyz"
-        self.cache = tmp_path / "cache"
+        self.cache = tmp_path / "my cache"
         self.fallback = tmp_path / f"var/corotui-unpacked-{os.geteuid()}"
-        (tmp_path / "var").mkdir()
+        self.environment = {"XDG_CACHE_HOME": str(self.cache), "PATH": str(tmp_path / "bin")}
+        (tmp_path / "var").mkdir(0o755)
+        (tmp_path / "bin").mkdir()
 
-    def build(self, *, text: str = "hello", before: str = "", backend: str = "", **build: object) -> None:
-        """`before` is code that runs first, to imitate another system. `backend` is the code of the native library."""
-        unpacking = (SOURCE / "unpacking.py").read_text()
-        shared = '("/var/tmp", "/tmp")'
-        assert shared in unpacking
-        with zipfile.ZipFile(self.path, "w") as archive:
-            archive.writestr("__main__.py", f"import os, sys\n{before}\n{(SOURCE / '__main__.py').read_text()}")
-            archive.writestr("unpacking.py", unpacking.replace(shared, repr([str(self.fallback.parent)])))
-            archive.writestr("build.json", json.dumps(BUILD | build))
-            archive.writestr("_cffi_backend.py", backend)
-            archive.writestr("corotui/__init__.py", "")
-            archive.writestr("corotui/__main__.py", PROGRAM)
-            archive.writestr("data.py", f"TEXT = {text!r}")
+    def build(self, *, text="hello", backend="", machine=None, glibc="2.17") -> None:
+        """`backend` is the code of the native library."""
+        site = f"lib/{PYTHON}/site-packages"
+        files = {
+            f"bin/{PYTHON}": f'#!/bin/sh\nexec {shlex.quote(os.path.realpath(sys.executable))} -S "$@"\n',
+            "bin/corotui": PROGRAM,
+            f"{site}/_cffi_backend.py": backend,
+            f"{site}/corotui/__init__.py": "",
+            f"{site}/data.py": f"TEXT = {text!r}",
+        }
+        for name, content in files.items():
+            path = self.root / "tree" / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(content)
+        PACK["pack"](self.root / "tree", self.path, machine or os.uname().machine, glibc)
+        content = self.path.read_bytes()
+        shared = b" /var/tmp /tmp; do"
+        assert shared in content
+        self.path.write_bytes(content.replace(shared, b" var; do".ljust(len(shared))))
 
-    def start(self, *arguments: str) -> subprocess.Popen[str]:
-        environment = {"XDG_CACHE_HOME": str(self.cache), "PATH": str(self.root / "bin")}
-        words = [sys.executable, "-B", "-S", "-u", "./corotui.pyz", *arguments]
+    def stub(self, program: str, script: str) -> None:
+        """Run `script` before the real program."""
+        path = self.root / "bin" / program
+        path.write_text(f'#!/bin/sh\n{script}\nexec {shutil.which(program)} "$@"\n')
+        path.chmod(0o755)
+
+    def start(self, *arguments: str, through: tuple[str, ...] = ()) -> subprocess.Popen[str]:
+        words = [*through, "./corotui.pyz", *arguments]
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        return subprocess.Popen(words, cwd=self.root, env=environment, text=True, **pipes)
+        return subprocess.Popen(words, cwd=self.root, env=self.environment, text=True, process_group=0, **pipes)
 
-    def run(self, *arguments: str, code: int = 0) -> str:
-        process = self.start(*arguments)
+    def run(self, *arguments: str, code: int = 0, through: tuple[str, ...] = ()) -> str:
+        process = self.start(*arguments, through=through)
         output = "".join(process.communicate(timeout=60))
         assert process.returncode == code, output
         assert "Traceback" not in output
         return output
+
+    def data(self) -> Path:
+        """Run the file, and return the unpacked module that it has loaded."""
+        return data_path(self.run())
+
+
+def data_path(output: str) -> Path:
+    return Path(output.partition("/data.py")[0], "data.py")
 
 
 @pytest.fixture
@@ -61,38 +95,37 @@ def file(tmp_path: Path) -> SingleFile:
     return SingleFile(tmp_path)
 
 
-def test_entry_point_has_no_syntax_that_old_interpreters_reject() -> None:
-    tree = ast.parse((SOURCE / "__main__.py").read_text(), feature_version=(3, 7))
-    assert not any(isinstance(node, ast.JoinedStr | ast.AnnAssign | ast.Starred) for node in ast.walk(tree))
+@pytest.mark.parametrize("through", [(), ("sh",), ("bash",), (sys.executable,)])
+def test_file_starts_directly_and_through_an_interpreter(file: SingleFile, through: tuple[str, ...]) -> None:
+    file.build()
+    through = tuple(map(shutil.which, through))
+    assert file.run("-c", "two  words", through=through).endswith("/data.py hello -c two  words\n")
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_environment_reaches_corotui_unchanged(file: SingleFile, shell: str) -> None:
+    file.build()
+    file.environment |= {"user": "mine", "build": "mine", "python": "mine", "LC_ALL": "C"}
+    lines = file.run("environment", through=(shutil.which(shell),)).splitlines()[1:]
+    seen = dict(line.split("=", 1) for line in lines)
+    assert {name: seen[name] for name in seen.keys() - {"PWD", "SHLVL", "_"}} == file.environment
 
 
 @pytest.mark.parametrize(
-    ("system", "expected"),
+    ("build", "stub", "expected"),
     [
-        ({"machine": "s390"}, f"ARCH={os.uname().machine}"),
-        ({"glibc": "2.100"}, "glibc 2.100 or newer"),
-        ({"before": "os.confstr = lambda name: int('musl raises ValueError')"}, "another C library"),
-        ({"before": "os.uname = lambda: ('Darwin', '', '', '', 'arm64')"}, "Darwin"),
-        ({"pythons": ["3.100"]}, "Python 3.100 or newer"),
-        ({"pythons": ["3.9", "3.10"]}, f"(Python {PYTHON})"),
-        ({"before": "sys.modules['_sqlite3'] = None"}, "sqlite3"),
+        ({"machine": "s390"}, (), f"a Python for {os.uname().machine}"),
+        ({"glibc": "2.100"}, (), "glibc 2.100 or newer"),
+        ({}, ("getconf", "exit 1"), "another C library"),
+        ({}, ("uname", "echo Darwin arm64; exit"), "Darwin"),
     ],
 )
-def test_unsupported_system_is_refused_before_unpacking(file: SingleFile, system: dict, expected: str) -> None:
-    file.build(**system)
+def test_unsupported_system_is_refused_before_unpacking(file: SingleFile, build, stub, expected: str) -> None:
+    file.build(**build)
+    if stub:
+        file.stub(*stub)
     assert expected in file.run(code=4)
     assert not file.cache.exists()
-
-
-@pytest.mark.parametrize(("command", "code"), [("echo switched", 0), (f"exec {sys.executable}", 4)])
-def test_unsupported_python_switches_once_to_a_supported_one(file: SingleFile, command: str, code: int) -> None:
-    file.build(pythons=["3.100", "3.101"])
-    other = file.root / "bin/python3.100"
-    other.parent.mkdir()
-    other.write_text(f'#!/bin/sh\n{command} "$@"\n')
-    other.chmod(0o755)
-    output = file.run("status", code=code)
-    assert (output == "switched ./corotui.pyz status\n") is (code == 0)
 
 
 def test_simultaneous_first_starts_share_one_copy(file: SingleFile) -> None:
@@ -102,54 +135,79 @@ def test_simultaneous_first_starts_share_one_copy(file: SingleFile) -> None:
     assert output[0].startswith(str(file.cache))
 
 
-@pytest.mark.parametrize("damage", [Path.unlink, lambda path: path.write_text("")])
-def test_missing_or_truncated_file_is_unpacked_again(file: SingleFile, damage) -> None:
+def test_later_start_does_not_unpack(file: SingleFile) -> None:
     file.build()
     first = file.run()
-    damage(Path(first.split()[0]))
+    file.stub("gzip", "exit 1")
+    assert file.run() == first
+
+
+def test_start_after_kill_during_unpacking_succeeds(file: SingleFile) -> None:
+    file.build()
+    file.stub("gzip", "echo half; kill -9 0")
+    file.run(code=-signal.SIGKILL)
+    (file.root / "bin/gzip").unlink()
+    assert file.data().is_relative_to(file.cache)
+
+
+@pytest.mark.parametrize("damage", [Path.unlink, lambda path: path.write_text("")])
+@pytest.mark.parametrize("name", [f"lib/{PYTHON}/site-packages/data.py", f"bin/{PYTHON}", "files"])
+def test_missing_or_truncated_file_is_unpacked_again(file: SingleFile, damage, name: str) -> None:
+    file.build()
+    first = file.run()
+    damage(data_path(first).parents[3] / name)
     assert file.run() == first
 
 
 def test_other_build_is_removed_unless_it_is_running(file: SingleFile) -> None:
     file.build(text="one")
     with file.start() as running:
-        first = Path(running.stdout.readline().split()[0])
+        first = data_path(running.stdout.readline())
         file.build(text="two")
-        second = Path(file.run().split()[0])
+        second = file.data()
         file.build(text="six")
-        assert file.run().split()[1] == "six"
+        assert file.run().split()[-1] == "six"
         assert (first.exists(), second.exists()) == (True, False)
 
 
 @pytest.mark.parametrize(
-    "obstacle",
+    ("program", "script"),
     [
-        "open(os.environ['XDG_CACHE_HOME'], 'w')",
-        (
-            "real = os.statvfs\n"
-            "os.statvfs = lambda path: real(path) if path.name != 'cache' else os.statvfs_result([os.ST_NOEXEC] * 10)\n"
-            "os.mkdir(os.environ['XDG_CACHE_HOME'])"
-        ),
-        (
-            "import shutil, types\n"
-            "shutil.disk_usage = lambda path: types.SimpleNamespace(free=0 if path.name == 'unpacked' else 1e9)"
-        ),
+        ("mkdir", 'case $* in *"my cache"*) echo "Read-only file system" >&2; exit 1; esac'),
+        ("chmod", 'case $* in *"my cache"*) exit 0; esac'),  # with noexec, no file is executable
+        ("stat", 'case $* in -f*"my cache"*) echo 0; exit; esac'),
     ],
     ids=["not-writable", "noexec", "full"],
 )
-def test_unusable_cache_falls_back_to_a_private_temporary_directory(file: SingleFile, obstacle: str) -> None:
-    file.build(before=obstacle)
-    assert file.run().startswith(str(file.fallback))
+def test_unusable_cache_falls_back_to_a_private_temporary_directory(file: SingleFile, program, script) -> None:
+    file.build()
+    file.stub(program, script)
+    assert file.data().is_relative_to(file.fallback)
     assert file.fallback.stat().st_mode & 0o777 == 0o700
 
 
-@pytest.mark.parametrize("is_link", [True, False])
-def test_directory_that_another_user_could_control_is_not_used(file: SingleFile, is_link: bool) -> None:
+def test_complete_copy_is_not_used_after_its_parent_became_writable_for_others(file: SingleFile) -> None:
+    file.build()
+    assert file.data().is_relative_to(file.cache)
+    file.cache.chmod(0o777)
+    assert file.data().is_relative_to(file.fallback)
+
+
+def test_cache_of_another_user_is_left_alone(file: SingleFile) -> None:
+    file.build()
+    file.cache.mkdir()
+    file.stub("stat", 'case $* in *"my cache"*) echo "54321 drwx------ /home/other"; exit; esac')
+    assert file.data().is_relative_to(file.fallback)
+    assert not list(file.cache.iterdir())
+
+
+@pytest.mark.parametrize(("is_link", "mode"), [(True, 0o700), (False, 0o777), (False, 0o1777)])
+def test_directory_that_another_user_could_control_is_not_used(file: SingleFile, is_link: bool, mode: int) -> None:
     file.build()
     file.cache.touch()
     planted = file.root / "planted" if is_link else file.fallback
     planted.mkdir()
-    planted.chmod(0o700 if is_link else 0o777)
+    planted.chmod(mode)
     if is_link:
         file.fallback.symlink_to(planted)
     assert "XDG_CACHE_HOME" in file.run(code=1)
@@ -161,7 +219,26 @@ def test_library_that_cannot_be_loaded_is_reported_for_each_directory(file: Sing
     assert file.run(code=1).count("failed to map segment") == 2
 
 
-def test_damaged_archive_is_reported(file: SingleFile) -> None:
-    file.build(text="intact")
-    file.path.write_bytes(file.path.read_bytes().replace(b"intact", b"broken"))
+def test_damaged_file_is_reported(file: SingleFile) -> None:
+    file.build()
+    file.path.write_bytes(file.path.read_bytes()[:-100])
     assert "is damaged" in file.run(code=1)
+
+
+def test_bundled_binary_does_not_refer_to_the_directory_of_the_build() -> None:
+    binary = b'\0/tmp/py/ssl\0DIR: "/tmp/py/lib"\0/tmp/py\0/tmp/python\0/var/tmp/py\0'
+    expected = b'\0////usr/ssl\0DIR: "////usr/lib"\0////usr\0/tmp/python\0/var/tmp/py\0'
+    assert BUNDLE["without_prefix"](binary, "/tmp/py") == expected
+
+
+@pytest.mark.parametrize(("variables", "loaded"), [({}, ["second"]), ({"SSL_CERT_FILE": os.devnull}, [])])
+def test_launcher_trusts_the_certificates_of_the_host(tmp_path: Path, monkeypatch, variables, loaded) -> None:
+    found = []
+    monkeypatch.setattr(ssl.SSLContext, "set_default_verify_paths", lambda _: None)
+    monkeypatch.setattr(ssl.SSLContext, "load_verify_locations", lambda _, name: found.append(Path(name).name))
+    monkeypatch.setattr(os, "environ", variables)
+    launcher = runpy.run_path(str(CHECKOUT / ".ci/launcher.py"))["use_host_certificates"]
+    launcher.__globals__["CA_FILES"] = [str(tmp_path / name) for name in ("first", "second")]
+    (tmp_path / "second").touch()
+    ssl.create_default_context()
+    assert found == loaded

@@ -2,9 +2,9 @@
 
     python -m tests.bench.old_system [--work DIR]
 
-The old system is a Debian 11 root file system (glibc 2.31) with Python 3.11 and SQLite 3.26 from conda-forge. RHEL 8
-has that version of SQLite. Needs root, debootstrap, micromamba, a C compiler and the package registries. Prints one
-JSON document for each trial, and exits with 1 if any trial failed.
+The old system is a Debian 11 root file system (glibc 2.31) without Python. Needs root, debootstrap, the package
+registries and a relocatable Python, which `.ci/package` bundles. Prints one JSON document for each trial, and exits
+with 1 if any trial failed.
 """
 
 import argparse
@@ -25,20 +25,13 @@ from tests.support.code_structure import CHECKOUT
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import form_ring
 
-PYTHON = "/opt/python"
-PATH = f"/usr/bin:/bin:{PYTHON}/bin"  # python3 is Debian's Python 3.9
-# The sqlite3 module was compiled for a newer SQLite. corotui does not call these two functions.
-MISSING_FUNCTIONS = "int sqlite3_deserialize() { return 1; } void *sqlite3_serialize() { return 0; }"
+PROGRAM = "/opt/dist/corotui.pyz"
 IN_ROOT = 'mount --bind /dev "$0/dev" && mount --bind /proc "$0/proc" && exec chroot "$0" "$@"'
-VERSIONS = (
-    "import os, platform, sqlite3; "
-    "print(os.confstr('CS_GNU_LIBC_VERSION'), 'Python', platform.python_version(), 'SQLite', sqlite3.sqlite_version)"
-)
 Result = dict[str, Any]
 
 
-def run(*words: str | Path, stdin: str = "") -> None:
-    subprocess.run(words, input=stdin, text=True, stdout=sys.stderr, check=True)
+def run(*words: str | Path) -> None:
+    subprocess.run(words, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=True)
 
 
 def make_root(work: Path) -> Path:
@@ -46,19 +39,13 @@ def make_root(work: Path) -> Path:
     root = work / "bullseye"
     if not root.exists():
         mirror = next(archive.uri for archive in distribution_archives() if not archive.pocket)
-        run("debootstrap", "--variant=minbase", "--include=openssh-client,python3", "bullseye", root, mirror)
-    if not (root / "opt/sqlite").exists():
-        create = ("micromamba", "create", "-qy", "--always-copy", "-c", "conda-forge", "-p")
-        run(*create, root / PYTHON.lstrip("/"), "python=3.11")
-        run(*create, root / "opt/sqlite", "--no-deps", "sqlite=3.26")
-        run("cc", "-shared", "-nostdlib", "-o", root / "opt/sqlite/missing.so", "-xc", "-", stdin=MISSING_FUNCTIONS)
+        run("debootstrap", "--variant=minbase", "--include=openssh-client", "bullseye", root, mirror)
     run(CHECKOUT / ".ci/package", root / "opt/dist")
     return root
 
 
-def in_root(root: Path, *words: str, path: str = PATH) -> subprocess.CompletedProcess[str]:
-    libraries = "LD_PRELOAD=/opt/sqlite/lib/libsqlite3.so.0:/opt/sqlite/missing.so"
-    environment = ("/usr/bin/env", "-i", "HOME=/root", "LANG=C.UTF-8", f"PATH={path}", libraries)
+def in_root(root: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    environment = ("/usr/bin/env", "-i", "HOME=/root", "LANG=C.UTF-8", "PATH=/usr/bin:/bin")
     line = ["unshare", "-m", "sh", "-c", IN_ROOT, str(root), *environment, *words]
     return subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=600, check=False)
 
@@ -77,26 +64,24 @@ def from_old_system(root: Path, practice: PracticeCluster) -> Iterator[Result]:
     shutil.rmtree(root / "root")
     (root / "root").mkdir(0o700)
     shutil.copy(next(practice.directory.glob("*_key")), root / "root/key")
-    program = "/opt/dist/corotui.pyz"
     node = practice.nodes[0]
     login = (f"{node.user}@{node.host}", "--key", "/root/key", "--accept-new-host-keys")
-    yield result("only Python 3.9", in_root(root, program, "doctor", *login, path="/usr/bin:/bin"), 4)
-    yield result("healthy", in_root(root, program, "doctor", *login, "--json"), 0, [])
-    yield result("adopt", in_root(root, program, "adopt", "/root/db", *login), 0)
-    yield result("restart", in_root(root, program, "restart", "/root/db", "node3", "--yes", *login[-1:]), 0)
-    yield result("record", in_root(root, program, "watch", "/root/db", "--record", "--for", "10"), 0)
-    yield result("history", in_root(root, program, "history", "/root/db"), 0)
+    yield result("healthy", in_root(root, PROGRAM, "doctor", *login, "--json"), 0, [])
+    yield result("adopt", in_root(root, PROGRAM, "adopt", "/root/db", *login), 0)
+    yield result("restart", in_root(root, PROGRAM, "restart", "/root/db", "node3", "--yes", *login[-1:]), 0)
+    yield result("record", in_root(root, PROGRAM, "watch", "/root/db", "--record", "--for", "10"), 0)
+    yield result("history", in_root(root, PROGRAM, "history", "/root/db"), 0)
     practice_clusters.inject("host-firewall", "node2", name=practice.name)
-    yield result("fault", in_root(root, program, "doctor", *login, "--json"), 1, ["host-firewall"])
+    yield result("fault", in_root(root, PROGRAM, "doctor", *login, "--json"), 1, ["host-firewall"])
     practice_clusters.heal(name=practice.name)
 
 
 def from_node(root: Path, practice: PracticeCluster) -> Iterator[Result]:
     (record,) = (record for record in readable_records() if record.name == practice.name)
-    run("cp", "-a", root / PYTHON.lstrip("/"), root / "opt/dist", Path(record.resources_of("node1").root, "opt"))
+    run("cp", "-a", root / "opt/dist", Path(record.resources_of("node1").root, "opt"))
 
     def on_node(*words: str, user: str = "root") -> subprocess.CompletedProcess[bytes]:
-        line = ["runuser", "-u", user, "--", f"{PYTHON}/bin/python3.11", "/opt/dist/corotui.pyz", *words, "--json"]
+        line = ["runuser", "-u", user, "--", PROGRAM, *words, "--json"]
         return execute(practice.name, "node1", line, timeout=600)
 
     for command in ("status", "status --check", "doctor"):
@@ -117,7 +102,7 @@ def main() -> int:
     failed = False
     with tempfile.TemporaryDirectory() as temporary:
         root = make_root(kept.absolute() if kept else Path(temporary))
-        print(json.dumps({"system": in_root(root, "python3.11", "-c", VERSIONS).stdout.strip()}), flush=True)
+        print(json.dumps({"system": in_root(root, "getconf", "GNU_LIBC_VERSION").stdout.strip()}), flush=True)
         with shared_cluster("old", Shape(installed=True)) as practice:
             form_ring(practice)
             for trials in (from_node, from_old_system):

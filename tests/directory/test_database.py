@@ -193,7 +193,7 @@ def test_full_disk_raises_work_error_and_rolls_back(directory: Directory) -> Non
 def test_tables_are_strict_only_if_sqlite_supports_it(
     path: Path, monkeypatch: pytest.MonkeyPatch, version: tuple[int, ...], is_strict: bool
 ) -> None:
-    """RHEL 8 has SQLite 3.26, and RHEL 9 has 3.34. `tests.bench.old_system` runs the real SQLite 3.26."""
+    """RHEL 8 has SQLite 3.26, and RHEL 9 has 3.34."""
     monkeypatch.setattr(sqlite3, "sqlite_version_info", version)
     with closing(connect(path, state_database.STATE_TABLES)) as database:
         tables = database.execute("SELECT sql FROM sqlite_master WHERE type = 'table'").fetchall()

@@ -1,6 +1,8 @@
-"""Test the packages from `.ci/package` on the file system of a bare node, which is Debian without Python."""
+"""Test the packages from `.ci/package` on the file system of a bare node, which is Debian without Python.
 
-import platform
+The Python that runs the tests is bundled, so it must be relocatable.
+"""
+
 import subprocess
 from pathlib import Path
 
@@ -19,16 +21,19 @@ mkdir "$1/upper" "$1/work" "$1/root"
 mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/upper,workdir=$1/work" "$1/root"
 mount --bind /proc "$1/root/proc"
 mount --bind /dev "$1/root/dev"
-cp -L /etc/resolv.conf "$1/root/etc/resolv.conf"
 cp "$3"/corotui* "$1/root/root"
 chroot "$1/root" sh -ec '
     export HOME=/root DEBIAN_FRONTEND=noninteractive
-    cd; { apt-get update; apt-get install -y --no-install-recommends python3; dpkg -i corotui_*.deb; } >&2
+    cd
+    if command -v python3; then exit 1; fi
+    dpkg -i corotui_*.deb >&2
+    test -f /usr/share/doc/corotui/licenses/python/LICENSE.txt
     corotui --version
     corotui explain host-firewall
     corotui conf new a=10.0.0.1 b=10.0.0.2 | corotui conf check - >&2
     zcat /usr/share/man/man1/corotui-apply.1.gz | head -n 1
     ./corotui.pyz --version
+    ./corotui.pyz conf new a=10.0.0.1 b=10.0.0.2 | ./corotui.pyz conf check - >&2
     corotui man no-quorum | grep -qx "Split brain"
     ./corotui.pyz man no-quorum | grep -qx "Split brain"
     apt-get remove -y corotui >&2
@@ -36,11 +41,11 @@ chroot "$1/root" sh -ec '
 '
 """
 
-RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]  # the package is built for the host's Python
+RELEASE = "bookworm"
 
 
-def test_debian_package_and_zipapp_run_on_bare_node(tmp_path: Path) -> None:
-    subprocess.run([CHECKOUT / ".ci/package", tmp_path / "dist"], check=True, capture_output=True, timeout=500)
+def test_debian_package_and_single_file_run_on_bare_node(tmp_path: Path) -> None:
+    subprocess.run([CHECKOUT / ".ci/package", tmp_path / "dist"], check=True, timeout=500)
     (tmp_path / "node").mkdir()
     places = [str(path) for path in (tmp_path / "node", ensure_image(Image.BASE, RELEASE), tmp_path / "dist")]
     words = ["unshare", "-m", "sh", "-c", IN_A_NODE, "sh", *places]
