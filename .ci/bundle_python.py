@@ -1,4 +1,4 @@
-"""`bundle_python.py SOURCE TREE`: copy the parts of a relocatable Python that corotui needs, and print its architecture.
+"""`bundle_python.py SOURCE TREE`: copy the needed parts of a relocatable Python, and print its architecture.
 
 SOURCE may be for another architecture, so nothing in it is run. Its version must be that of the running Python, which
 compiles the standard library.
@@ -21,8 +21,8 @@ from typing import Any
 PYTHON = f"python3.{sys.version_info.minor}"
 ADVICE = f"Use a relocatable Python, such as that of `micromamba create -p DIR -c conda-forge python={PYTHON[6:]}`."
 UNUSED_MODULES = """
-site-packages config-* lib-dynload test ensurepip venv idlelib tkinter turtle* _tkinter curses _curses* readline dbm _dbm
-_gdbm _pyrepl pydoc_data profiling _remote_debugging _test* _ctypes_test _xxtestfuzz xx* _sysconfigdata_*_conda_*
+site-packages config-* lib-dynload test ensurepip venv idlelib tkinter turtle* _tkinter curses _curses* readline dbm
+_dbm _gdbm pydoc_data profiling _remote_debugging _test* _ctypes_test _xxtestfuzz xx* _sysconfigdata_*_conda_*
 """.split()  # noqa: SIM905
 GLIBC_LIBRARY = re.compile(r"(lib(c|m|dl|pthread|rt|util)\.so|ld-linux|ld64).*")
 
@@ -112,8 +112,8 @@ def copy_licenses(source: Path, bundled: list[Path], target: Path) -> None:
         (target / "packages.txt").write_text("".join(packages))
     elif not (source / "licenses").is_dir():
         sys.stderr.write(
-            f"{source} does not list the licenses of its libraries, such as OpenSSL. Before you distribute the packages, "
-            f"put those notices into {source}/licenses and build again.\n"
+            f"{source} does not list the licenses of its libraries, such as OpenSSL. Before you distribute the "
+            f"packages, put those notices into {source}/licenses and build again.\n"
         )
 
 

@@ -6,6 +6,7 @@ Python, which the distribution may manage (PEP 668).
 
 import hashlib
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -44,15 +45,16 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
     """
     if not (CHECKOUT / "pyproject.toml").exists():
         _exit(1, f"Libraries that corotui needs are missing for Python {sys.version.split()[0]}. Reinstall corotui.")
-    is_ready = _is_up_to_date(extra)
+    venv_exists = _venv_exists()
+    is_ready = venv_exists and _is_up_to_date(extra)
     destination = VENV if VENV.exists() else CHECKOUT
     if not is_ready and not os.access(destination, os.W_OK):
         _exit(4, f"Cannot install the libraries, because {destination} is not writable. Run: pipx install {CHECKOUT}")
     if not is_ready and arguments[:1] == ["practice"] and os.geteuid() != 0:
-        _exit(4, f"Practice clusters require root privileges. Run: sudo python3 -m corotui {' '.join(arguments)}")
+        command = shlex.join([sys.executable, "-m", "corotui", *arguments])  # sudo may find an older python3
+        _exit(4, f"Practice clusters require root privileges. Run: sudo {command}")
     python = VENV / "bin" / "python"
     missing = [name for name in packages if not _installed(name)]
-    venv_exists = (VENV / "bin" / "pip").exists()  # pip is installed last, so an incomplete .venv is recreated
     if not venv_exists and not _can_make_environments():
         missing.insert(0, VENV_PACKAGE)
     has_pip = VENV_PACKAGE not in missing
@@ -64,7 +66,9 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
         _require_registry(Path(sys.executable))
     if not venv_exists:
         _print_message(f"Creating the virtual environment {VENV} …")
-        _run([sys.executable, "-m", "venv", str(VENV)], "Could not create the virtual environment")
+        # Without --clear, venv would keep the link to the interpreter of another Python version.
+        options = [] if (VENV / "lib" / f"python{sysconfig.get_python_version()}").exists() else ["--clear"]
+        _run([sys.executable, "-m", "venv", *options, str(VENV)], "Could not create the virtual environment")
     if not is_ready:
         _print_message(f"Installing corotui's libraries{' and test tools' if extra else ''}. This may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
@@ -115,6 +119,11 @@ def _require_registry(python: Path) -> None:
             "pip cannot reach a package registry. "
             "Run .ci/package on a machine that has access to one, then copy dist/corotui.pyz to this machine.",
         )
+
+
+def _venv_exists() -> bool:
+    """True if .venv is complete and has this Python version. pip is installed last."""
+    return (VENV / "bin" / f"pip{sysconfig.get_python_version()}").exists()
 
 
 def _is_up_to_date(extra: str) -> bool:

@@ -10,6 +10,8 @@ import pytest
 
 from corotui import bootstrap
 
+PIP = f"pip3.{sys.version_info.minor}"
+
 
 @pytest.mark.parametrize(
     ("python_output", "expected"),
@@ -34,7 +36,7 @@ def test_fresh_clone_starts_installation_if_dependencies_are_missing(
     shutil.copy(bootstrap.PINS, tmp_path / ".ci")
     programs = tmp_path / ".venv" / "bin"
     programs.mkdir(parents=True)
-    for name in ("pip", "python"):
+    for name in (PIP, "python"):
         (programs / name).write_text(f'#!/bin/sh\necho "{python_output}" >&2\nexit 1\n')
         (programs / name).chmod(0o755)
     start = f"""
@@ -85,7 +87,7 @@ def test_bootstrap_installs_python3_venv_package_if_venv_is_incomplete(
 
 @pytest.mark.parametrize(
     ("user", "is_writable", "expected"),
-    [(1000, True, "sudo python3 -m corotui practice --nodes 4"), (0, False, "pipx install")],
+    [(1000, True, f"{sys.executable} -m corotui practice --nodes 4"), (0, False, "pipx install")],
 )
 def test_missing_permissions_are_refused_before_installation(
     tmp_path: Path,
@@ -120,7 +122,7 @@ def test_unwritable_venv_is_refused(
 def test_venv_created_by_root_is_given_to_clone_owner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise, the owner of the clone could not update it."""
     (tmp_path / ".venv" / "bin").mkdir(parents=True)
-    (tmp_path / ".venv" / "bin" / "pip").touch()
+    (tmp_path / ".venv" / "bin" / PIP).touch()
     (tmp_path / "pyproject.toml").touch()
     ran: list[list[str]] = []
     monkeypatch.setattr(bootstrap, "CHECKOUT", tmp_path)
@@ -133,6 +135,20 @@ def test_venv_created_by_root_is_given_to_clone_owner(tmp_path: Path, monkeypatc
     bootstrap.run_in_venv("corotui", [])
     owner = tmp_path.stat()
     assert ran[-1] == ["chown", "-R", f"{owner.st_uid}:{owner.st_gid}", str(tmp_path / ".venv")]
+
+
+def test_venv_of_an_older_python_is_replaced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "bin").mkdir()
+    for name in ("pip", "pip3.11", "python"):
+        (tmp_path / "bin" / name).touch()
+    ran: list[list[str]] = []
+    monkeypatch.setattr(bootstrap, "VENV", tmp_path)
+    monkeypatch.setattr(os, "execv", lambda *_: None)
+    monkeypatch.setattr(
+        subprocess, "run", lambda words, **_: ran.append(words) or subprocess.CompletedProcess(words, 0, "", "")
+    )
+    bootstrap.run_in_venv("corotui", [])
+    assert [sys.executable, "-m", "venv", "--clear", str(tmp_path)] in ran
 
 
 @pytest.mark.parametrize("interruption", [EOFError, KeyboardInterrupt])

@@ -1,4 +1,4 @@
-"""`pack.py TREE OUTPUT MACHINE GLIBC`: pack a tree from .ci/package into corotui.pyz. header.sh describes the format."""
+"""`pack.py TREE OUTPUT MACHINE GLIBC`: pack a directory into corotui.pyz. header.sh describes the format."""
 
 import gzip
 import hashlib

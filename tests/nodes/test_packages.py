@@ -20,7 +20,7 @@ mount -t tmpfs tmpfs "$1"
 mkdir "$1/upper" "$1/work" "$1/root"
 mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/upper,workdir=$1/work" "$1/root"
 mount --bind /proc "$1/root/proc"
-mount --bind /dev "$1/root/dev"
+mount --rbind /dev "$1/root/dev"
 cp "$3"/corotui* "$1/root/root"
 chroot "$1/root" sh -ec '
     export HOME=/root DEBIAN_FRONTEND=noninteractive
@@ -36,6 +36,7 @@ chroot "$1/root" sh -ec '
     ./corotui.pyz conf new a=10.0.0.1 b=10.0.0.2 | ./corotui.pyz conf check - >&2
     corotui man no-quorum | grep -qx "Split brain"
     ./corotui.pyz man no-quorum | grep -qx "Split brain"
+    PAGER="sed s/^/paged:/" script -qec "corotui man no-quorum" /dev/null </dev/null | grep "^paged:.*Split brain" >&2
     apt-get remove -y corotui >&2
     ls /usr/lib/corotui 2>/dev/null || echo gone
 '
