@@ -143,7 +143,7 @@ def main() -> int:
         return 1
     mount_point = CACHE / "newcomer"
     mount_point.mkdir(exist_ok=True)
-    places = [str(root), str(CHECKOUT), str(mount_point), image.resolver(), sys.base_prefix]
+    places = [str(root), str(CHECKOUT), str(mount_point), image.resolver(), os.path.realpath(sys.base_prefix)]
     user = "root" if args.root else "newcomer"
     command = shlex.join([*COMMAND.split(), *args.more])
     words = die_with_parent(["sh", "-euc", _ENTER, "sh", *places, _INSIDE, user, command])
