@@ -6,6 +6,7 @@ Python, which the distribution may manage (PEP 668).
 
 import hashlib
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -25,6 +26,8 @@ VENV = CHECKOUT / ".venv"
 PINS = CHECKOUT / ".ci" / "constraints.txt"
 NEWEST_PYTHON = (3, 15)
 """The newest Python for which all pinned libraries have wheels."""
+VENV_PACKAGE = f"python{sysconfig.get_python_version()}-venv"
+"""The Debian package for this interpreter. python3-venv belongs to the default Python, which may be older."""
 SMALL_LIBRARY = "asyncssh"
 """A small Python dependency that corotui downloads to test whether a package registry is reachable.
 
@@ -42,18 +45,19 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
     """
     if not (CHECKOUT / "pyproject.toml").exists():
         _exit(1, f"Libraries that corotui needs are missing for Python {sys.version.split()[0]}. Reinstall corotui.")
-    is_ready = _is_up_to_date(extra)
+    venv_exists = _venv_exists()
+    is_ready = venv_exists and _is_up_to_date(extra)
     destination = VENV if VENV.exists() else CHECKOUT
     if not is_ready and not os.access(destination, os.W_OK):
         _exit(4, f"Cannot install the libraries, because {destination} is not writable. Run: pipx install {CHECKOUT}")
     if not is_ready and arguments[:1] == ["practice"] and os.geteuid() != 0:
-        _exit(4, f"Practice clusters require root privileges. Run: sudo python3 -m corotui {' '.join(arguments)}")
+        command = shlex.join([sys.executable, "-m", "corotui", *arguments])  # sudo may find an older python3
+        _exit(4, f"Practice clusters require root privileges. Run: sudo {command}")
     python = VENV / "bin" / "python"
     missing = [name for name in packages if not _installed(name)]
-    venv_exists = (VENV / "bin" / "pip").exists()  # pip is installed last, so an incomplete .venv is recreated
     if not venv_exists and not _can_make_environments():
-        missing.insert(0, "python3-venv")
-    has_pip = "python3-venv" not in missing
+        missing.insert(0, VENV_PACKAGE)
+    has_pip = VENV_PACKAGE not in missing
     if has_pip and not is_ready:
         _require_registry(python if venv_exists else Path(sys.executable))
     if missing:
@@ -62,7 +66,9 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
         _require_registry(Path(sys.executable))
     if not venv_exists:
         _print_message(f"Creating the virtual environment {VENV} …")
-        _run([sys.executable, "-m", "venv", str(VENV)], "Could not create the virtual environment")
+        # Without --clear, venv would keep the link to the interpreter of another Python version.
+        options = [] if (VENV / "lib" / f"python{sysconfig.get_python_version()}").exists() else ["--clear"]
+        _run([sys.executable, "-m", "venv", *options, str(VENV)], "Could not create the virtual environment")
     if not is_ready:
         _print_message(f"Installing corotui's libraries{' and test tools' if extra else ''}. This may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
@@ -115,6 +121,11 @@ def _require_registry(python: Path) -> None:
         )
 
 
+def _venv_exists() -> bool:
+    """True if .venv is complete and has this Python version. pip is installed last."""
+    return (VENV / "bin" / f"pip{sysconfig.get_python_version()}").exists()
+
+
 def _is_up_to_date(extra: str) -> bool:
     return _install_stamp(extra).exists() and _install_stamp(extra).read_text() == _requirements_digest()
 
@@ -141,7 +152,7 @@ def _installed(package: str) -> bool:
 
 
 def _can_make_environments() -> bool:
-    # Without python3-venv, Debian's Python has the venv module but not ensurepip, which is needed to install pip.
+    # Without VENV_PACKAGE, Debian's Python has the venv module but not ensurepip, which is needed to install pip.
     return subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True, check=False).returncode == 0
 
 
