@@ -44,7 +44,7 @@ def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -
     if outcome.revert:
         out.info(Prose(outcome.revert))
     code = exit_code(outcome)
-    is_verified = outcome.healthy or code == exit_codes.DONE  # scripts rely on false after other failures
+    is_verified = outcome.healthy or code == exit_codes.DONE  # any other failure is reported as unhealthy
     is_healthy = is_verified and health is not None and health.is_working
     out.document({"event": "done", **outcome.to_json(), "healthy": is_healthy, "health": health, "exit_code": code})
 

@@ -9,7 +9,6 @@ from typing import Any, NoReturn
 from corotui.classes import dataclass
 from corotui.cli.output import Output
 from corotui.errors import UsageError
-lazy from corotui.cli.abbreviations import released_meaning
 
 CURSOR = "\0"
 """Placeholder for the word that a shell wants to complete."""
@@ -111,14 +110,6 @@ class Parser(argparse.ArgumentParser):
         if CURSOR in (words[:1] if subcommands(action) else words):
             raise CursorReached(action)
         return super()._get_values(action, words)
-
-    def _get_option_tuples(self, option_string: str) -> list[Any]:  # Any: the tuples differ between Python versions
-        """Return the flags that begin with a word. An abbreviation keeps the meaning that it had in a release."""
-        matches = super()._get_option_tuples(option_string)
-        if len(matches) < 2:
-            return matches
-        flag = released_meaning(self.prog, option_string.partition("=")[0])
-        return [match for match in matches if match[1] == flag] or matches
 
     def _print_message(self, message: str, file: object = None) -> None:
         out = Output(json=False)

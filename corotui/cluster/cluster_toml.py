@@ -19,7 +19,6 @@ from corotui.cluster.model import (
     Install,
     InstallMethod,
     Node,
-    ProbeHealth,
     ServiceChecks,
     Ssh,
     did_you_mean,
@@ -74,7 +73,8 @@ def _probe_fault(text: str) -> str:
 
 
 def _probe_health_fault(text: str) -> str:
-    return "" if text in tuple(ProbeHealth) else 'must be "confirmed", "always" or "never"'
+    """The values "confirmed" and "always" are retired. A file that has one still opens, and gets the default."""
+    return "" if text in ("never", "confirmed", "always") else 'must be "never"'
 
 
 _SSH: Mapping[str, tuple[type, Callable[[Any], str]]] = {
@@ -181,8 +181,8 @@ def _services(tables: list[TomlTable]) -> tuple[ServiceChecks, ...]:
                 raise _InvalidValue((*where, key), "seems to contain a password; use a script or a password file")
         if "check" in table and (fault := check_fault(table["check"])):
             raise _InvalidValue((*where, "check"), fault)
-        probe_health = ProbeHealth(table.get("probe_health", ProbeHealth.CONFIRMED))
-        services[name] = replace(ServiceChecks(**table), probe_health=probe_health)
+        texts = {key: value for key, value in table.items() if key != "probe_health"}
+        services[name] = ServiceChecks(**texts, is_probe_monitored=table.get("probe_health") != "never")
     return tuple(services.values())
 
 

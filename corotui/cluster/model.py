@@ -96,16 +96,6 @@ class ClientProbe:
     """The service whose table in cluster.toml has the probe, or "" if the operator has given it for one change."""
 
 
-class ProbeHealth(StrEnum):
-    """When the failure of a service's probe counts for the health of the cluster."""
-
-    CONFIRMED = "confirmed"
-    """Only if the nodes cannot reach the port either."""
-    ALWAYS = "always"
-    NEVER = "never"
-    """Only changes use the probe, to measure outages."""
-
-
 @dataclass(frozen=True, slots=True)
 class ServiceChecks:
     """The operator's own checks of one service. Each text is "" if it is not set."""
@@ -118,7 +108,8 @@ class ServiceChecks:
     probe_command: str = ""
     rebuild: str = ""
     """The command that gives a node a new copy of the primary's data."""
-    probe_health: ProbeHealth = ProbeHealth.CONFIRMED
+    is_probe_monitored: bool = True
+    """False if only changes may use the probe, because the server would count each probe as a failed login."""
     check: str = ""
     """The URL or the command that shows, on the service's node, whether the service serves."""
 

@@ -19,7 +19,7 @@ from corotui.console.session import Session
 from corotui.console.style import PALETTES
 from corotui.engine.requests import ServiceRequest
 from corotui.stack.logs.past_times import parse_past
-from corotui.workflow.state import STEP_NAMES, Step
+from corotui.workflow.state import Step
 lazy from corotui.conf import options
 lazy from corotui.conf.options import Option
 lazy from corotui.console import actions
@@ -192,7 +192,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
     """Return the commands by name, in the order in which they are suggested."""
     console = screen.console
     return {
-        **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items() if step is not Step.FENCING},
+        **{step.value: partial(console.go_to_step, step) for step in Step if step is not Step.FENCING},
         "ring": console.show_ring,
         "overview": partial(console.go_to_step, Step.RING),
         "setup": partial(console.go_to_step, Step.NODES),
@@ -201,7 +201,6 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "help": screen.show_help,
         "incidents": partial(console.show_extra_pane, "incidents"),
         "log": screen.cycle_log_size,
-        "look": console.discover,  # an alias of refresh
         "plan": partial(_plan, console),
         "quit": console.request_quit,
         "readonly": partial(console.set_readonly, True),
@@ -213,10 +212,10 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
         "refresh": console.discover,
         "review": partial(console.show_extra_pane, "review"),
-        "reboot": partial(open_reboot, console),  # after the older commands, which keep their abbreviations
+        "reboot": partial(open_reboot, console),  # late, so that `:re` does not complete to a reboot
         "undo": console.undo,
         "use sudo": partial(_use_sudo, console),
-        "why": partial(console.show_extra_pane, "incidents"),  # an alias, after the command
+        "why": partial(console.show_extra_pane, "incidents"),  # as on the command line
         "fencing": partial(console.go_to_step, Step.FENCING),
         "failover-test": partial(open_failover, console),
     }

@@ -186,9 +186,6 @@ class NoticeKind(IntEnum):
     """The kind of problem found in keys.toml, most urgent first."""
 
     INVALID_FILE = auto()
-    DISRUPTIVE = auto()
-    """A keys.toml entry with more than one possible meaning was bound to an action that changes nodes."""
-    AMBIGUOUS = auto()
     CONFLICT = auto()
     IGNORED = auto()
 

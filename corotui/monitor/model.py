@@ -12,7 +12,6 @@ from corotui.cluster.phrasing import format_list
 from corotui.monitor.changes.record import KnownChanges
 from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource, Wording
-from corotui.monitor.events.released_text import released_wording
 from corotui.monitor.events.text import current_wording
 from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.monitor.services.check_result import ServiceCheckResult
@@ -458,11 +457,6 @@ class RingEvent:
         return self.stored_wording or current_wording(self.kind, self.node, self.fields, self.source)
 
     @property
-    def released(self) -> Wording:
-        """The event's description in the wording of earlier releases, which hook patterns and scripts match."""
-        return self.stored_wording or released_wording(self.kind, self.node, self.fields, self.source) or self.wording
-
-    @property
     def text(self) -> str:
         """The human-readable summary, such as "node3 joined"."""
         return self.wording.text
@@ -479,14 +473,13 @@ class RingEvent:
 
     def to_json(self) -> dict[str, object]:
         """Return the event as a JSON object; `event_schema` describes it."""
-        released = self.released
         wording = self.wording
         return {
             "at": self.at,
-            "text": released.text,
+            "text": wording.text,
             "severity": self.severity,
             "node": self.node,
-            "detail": released.detail,
+            "detail": wording.detail,
             "kind": self.kind,
             "fields": self.fields_json(),
             "source": self.source,
@@ -501,10 +494,10 @@ def event_schema() -> dict[str, Any]:  # Any: JSON
     del properties["stored_wording"]
     properties["fields"]["required"] = []
     sentences = {
-        "text": "The event in the frozen wording that hook patterns and scripts can match.",
-        "detail": "The detail in that frozen wording.",
-        "message": "A human-readable description of the event. The wording may change.",
-        "message_detail": "The human-readable detail. The wording may change.",
+        "text": "A human-readable description of the event. The wording may change.",
+        "detail": "The human-readable detail. The wording may change.",
+        "message": "The same as `text`.",
+        "message_detail": "The same as `detail`.",
     }
     properties |= {key: {"type": "string", "description": text} for key, text in sentences.items()}
     return {

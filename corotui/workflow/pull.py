@@ -45,7 +45,7 @@ class DifferentFilesError(RefusedError):
         self.holders = holders
 
     def to_json(self) -> dict[str, object]:
-        return {**super().to_json(), "error": RefusedError.__name__}  # the name that released versions print
+        return {**super().to_json(), "error": RefusedError.__name__}  # the subclass is not part of the interface
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,8 +12,10 @@ from corotui.directory.database import StateDatabase
 from corotui.directory.directory import Directory
 from corotui.directory.files import LocalWriteError, make_folder, read_file, write_atomic
 from corotui.stack.facts.model import IpNetwork, NodeFacts, from_json, to_json
-from corotui.workflow.state import STEP_NAMES, Step
+from corotui.workflow.state import Step
 
+_STORED_STEPS = {step.value: step for step in Step} | {"install": Step.SOFTWARE, "review": Step.ROLLOUT}
+"""The step for each name that a release has stored."""
 _MAX_SAVED_CONFS = 50  # corosync.conf files kept for undo
 
 
@@ -45,7 +47,7 @@ class SavedSession:
         for node, document in self._database.execute("SELECT node, facts FROM facts").fetchall():
             with suppress(ValueError):
                 facts[node] = from_json(json.loads(document))
-        return STEP_NAMES.get(values.get("step", ""), Step.NODES), links, facts
+        return _STORED_STEPS.get(values.get("step", ""), Step.NODES), links, facts
 
     def close(self) -> None:
         """Close the connection to state.db."""

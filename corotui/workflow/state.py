@@ -48,14 +48,6 @@ class Step(StrEnum):
     """The cluster is running. The console shows the overview."""
 
 
-STEP_NAMES: Mapping[str, Step] = {
-    **{step.value: step for step in Step},
-    "install": Step.SOFTWARE,
-    "review": Step.ROLLOUT,
-}
-"""Maps step names to steps. Former names are included, as commands, directories and keys.toml may still use them."""
-
-
 FAILOVER_VIEW: Final = "failover"
 """The screen that shows the progress of a failover test. It is not a step."""
 

@@ -137,10 +137,8 @@ def test_adopt_accepts_current_new_or_empty_directory(
     assert {path.name for path in tmp_path.iterdir()} <= {"ring", "state"}
 
 
-@pytest.mark.parametrize(
-    "words", ["db root@n1", "root@n1 db", "db 10.77.0.1", "10.77.0.1 db", "db n1", "n1 db", "./db n1"]
-)
-def test_adopt_accepts_directory_and_host_in_either_order(
+@pytest.mark.parametrize("words", ["db root@n1", "db 10.77.0.1", "db n1", "./db n1"])
+def test_adopt_takes_the_directory_and_then_the_host(
     words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use_node(monkeypatch, COMPLETE)

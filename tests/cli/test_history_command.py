@@ -88,7 +88,7 @@ def test_since_option_omits_older_events(watched: tuple[str, float], run: Comman
 
 def test_csv_escapes_spreadsheet_formulas(watched: tuple[str, float], run: CommandLine) -> None:
     rows = list(csv.DictReader(run("history", watched[0], "--csv").out.splitlines()))
-    assert [row["event"] for row in rows] == ["node3 joined", "nobody looked", "'=node3 left", "nobody looked"]
+    assert [row["event"] for row in rows] == ["node3 joined", "not monitored", "'=node3 left", "not monitored"]
     assert rows[0]["detail"] == "2 members, quorum kept"
 
 

@@ -235,3 +235,11 @@ def test_invalid_check_of_a_service_is_located_without_its_password(settings: st
         parse_cluster(f'[cluster]\nname = "c"\n[[service]]\nname = "db"\n{settings}\n'.encode(), "cluster.toml")
     assert caught.value.key == f"service.{key}"
     assert "hunter22" not in str(caught.value)
+
+
+@pytest.mark.parametrize(("value", "is_monitored"), [("always", True), ("confirmed", True), ("never", False)])
+def test_only_probe_health_never_changes_a_service(value: str, is_monitored: bool) -> None:
+    text = '[cluster]\nname = "c"\n[[service]]\nname = "db"\nprobe = "db:1"\n'
+    (default,) = parse_cluster(text.encode(), "cluster.toml").services
+    (service,) = parse_cluster(f'{text}probe_health = "{value}"\n'.encode(), "cluster.toml").services
+    assert (service == default, service.is_probe_monitored) == (is_monitored, is_monitored)

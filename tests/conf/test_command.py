@@ -175,7 +175,6 @@ def test_convert_with_invalid_name_argument_is_a_usage_error(name: str, release:
 
 
 def test_format_command_ignores_the_corosync_version_flag_of_the_first_build(file: Path, run: Conf) -> None:
-    assert run("format", file, "--corosync", "2.4.6").out == run("format", file).out
 
 
 def test_convert_exits_1_if_corosync_3_rejects_the_result(file: Path, run: Conf) -> None:
@@ -306,9 +305,9 @@ def test_json_lists_secondary_codes_after_their_cause(file: Path, run: Conf) -> 
     assert "[crypto-transport]" not in run("check", file, exit_code=1).out
 
 
-def test_explain_lists_defaults_of_corosync_3_2_also_for_the_main_branch(run: Conf) -> None:
+def test_explain_lists_defaults_by_the_first_release_that_has_them(run: Conf) -> None:
     (option,) = json.loads(run("explain", "crypto_cipher", "--json").out)["options"]
-    assert option["defaults"] == {"3.0.0": "none", "3.2.0": "aes256", "main": "aes256"}
+    assert option["defaults"] == {"3.0.0": "none", "3.2.0": "aes256"}
 
 
 @pytest.mark.parametrize("older", ["", "transport: udpu\nrrp_mode: passive\n"])

@@ -1,4 +1,4 @@
-"""keys.toml: action names, files written for the old and the current layout, and invalid files."""
+"""keys.toml: action names, default keys, and invalid files."""
 
 import re
 from dataclasses import replace
@@ -19,36 +19,6 @@ from tests.support.console_scenes import PANES
 from tests.support.open_console import cluster_list, console
 
 KEY_TABLE_ROW = re.compile(r"^\| `(\S+)` \| [^|]+ \| `([a-z-]+)` \|$", re.MULTILINE)
-OLD_EVIDENCE = '[install]\nspace = "F11"\n'
-CURRENT_EVIDENCE = '[software]\nspace = "F11"\n'
-OLD_ONLY = [
-    ("nodes", "o", "skip-node"),
-    ("prerequisites", "m", "fix"),
-    ("install", "m", "fix"),
-    ("install", "v", "next-release"),
-    ("install", "b", "build-here"),
-    ("network", "m", "fix"),
-    ("network", "t", "add-network"),
-    ("configuration", "w", "regenerate-config"),
-    ("review", "k", "choose-authkey"),
-    ("rollout", "k", "keep-failed"),
-    ("rollout", "f", "forget-rollout"),
-    ("ring", "g", "upgrade"),
-    ("", "7", "go-to-rollout"),
-    ("", "8", "go-to-ring"),
-]
-"""Table, key and action for keys of fba7141e that do nothing in that table today."""
-CHANGED = [
-    ("nodes", "d", "remove-dead-node", "doctor"),
-    ("configuration", "d", "diff-config", "doctor"),
-    ("ring", "r", "restart", "refresh"),
-    ("ring", "n", "rotate-authkey", "next-match"),
-    ("", "3", "go-to-software", "go-to-network"),
-    ("", "4", "go-to-network", "go-to-configuration"),
-    ("", "5", "go-to-configuration", "go-to-rollout"),
-    ("", "6", "go-to-rollout", "go-to-ring"),
-]
-"""Table, key, action in fba7141e, and action today."""
 
 
 @pytest.fixture
@@ -80,64 +50,24 @@ def kinds(keymap: Keymap) -> list[NoticeKind]:
     return [notice.kind for notice in keymap.notices]
 
 
-@pytest.mark.parametrize(("table", "key", "action"), OLD_ONLY)
-def test_keymap_entry_for_an_obsolete_default_key_still_remaps_its_former_action(
-    file: Path, table: str, key: str, action: str
-) -> None:
-    keymap = load(file, entry(table, key))
-    assert runs(keymap, TABLES[table][0], "f9") == action
-    assert kinds(keymap) == ([NoticeKind.DISRUPTIVE] if ACTIONS[action].is_disruptive else [])
-
-
-@pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
-def test_keymap_format_determines_whether_an_entry_remaps_the_old_or_new_action_of_a_key(
-    file: Path, table: str, key: str, old: str, current: str
-) -> None:
-    screen = TABLES[table][0]
-    keymap = load(file, entry(table, key) + OLD_EVIDENCE)
-    assert runs(keymap, screen, "f9") == old
-    assert kinds(keymap) == ([NoticeKind.DISRUPTIVE] if ACTIONS[old].is_disruptive else [])
-    keymap = load(file, entry(table, key) + CURRENT_EVIDENCE)
-    assert runs(keymap, screen, "f9") == current
-    assert kinds(keymap) == []
-
-
-@pytest.mark.parametrize("rest", ["", OLD_EVIDENCE + '[clusters]\nr = "F12"\n'], ids=["no evidence", "mixed evidence"])
-@pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
-def test_ambiguous_keymap_entry_is_reported_and_binds_the_non_disruptive_action(
-    file: Path, table: str, key: str, old: str, current: str, rest: str
-) -> None:
-    screen = TABLES[table][0]
-    keymap = load(file, entry(table, key) + rest)
-    assert runs(keymap, screen, "f9") == current
-    assert not ACTIONS[current].is_disruptive
-    assert kinds(keymap) == [NoticeKind.AMBIGUOUS]
-    suggested = re.findall(r'([a-z-]{2,}) = "F9"', keymap.start_message)
-    assert suggested == [current, old]
-    for name in suggested:
-        explicit = load(file, entry(table, name) + rest)
-        assert runs(explicit, screen, "f9") == name
-        assert kinds(explicit) == []
+@pytest.mark.parametrize("screen", SCREENS)
+def test_every_default_key_identifies_its_action(file: Path, screen: str) -> None:
+    for action in ACTIONS.values():
+        if action.exists_on(screen):
+            keymap = load(file, entry(screen, action.key))
+            chosen = keymap.screen_keys if screen in action.screens else keymap.global_keys
+            assert chosen[screen][action.key] == "f9", action.name
+            assert kinds(keymap) == []
 
 
 @pytest.mark.parametrize(
-    ("key", "screen", "old", "current"),
-    [("w", "nodes", "save-log", "skip-node"), ("t", "ring", None, "start"), ("enter", "rollout", None, "main-action")],
+    ("table", "key", "kind"),
+    [("ring", "g", NoticeKind.IGNORED), ("", "8", NoticeKind.IGNORED), ("install", "m", NoticeKind.INVALID_FILE)],
 )
-def test_top_level_keymap_entry_remaps_the_old_action_unless_the_file_has_the_new_format(
-    file: Path, key: str, screen: str, old: str | None, current: str
-) -> None:
-    assert runs(load(file, entry("", key)), screen, "f9") == old
-    assert runs(load(file, entry("", key) + OLD_EVIDENCE), screen, "f9") == old
-    assert runs(load(file, entry("", key) + CURRENT_EVIDENCE), screen, "f9") == current
-
-
-def test_top_level_keymap_entry_that_remaps_a_disruptive_action_is_reported(file: Path) -> None:
-    assert kinds(load(file, 'v = "F9"')) == [NoticeKind.DISRUPTIVE]
-
-
-def test_keymap_that_maps_an_old_key_to_its_new_default_is_read_in_the_old_format(file: Path) -> None:
-    assert runs(load(file, '[ring]\nr = "R"'), "ring", "R") == "restart"
+def test_entry_of_the_old_layout_is_reported(file: Path, table: str, key: str, kind: NoticeKind) -> None:
+    keymap = load(file, entry(table, key))
+    assert kinds(keymap) == [kind]
+    assert [screen for screen in SCREENS if runs(keymap, screen, "f9")] == []
 
 
 def test_every_action_name_binds_the_action_on_all_screens_that_offer_it(file: Path) -> None:
@@ -168,9 +98,10 @@ def test_user_binding_takes_precedence_over_the_default_key_of_a_disruptive_acti
     assert kinds(load(file, f'{left} = "X"\nremove-dead-node = "none"')) == []
 
 
-def test_top_level_keymap_entry_does_not_override_a_screen_specific_key_binding(file: Path) -> None:
-    keymap = load(file, 'l = "e"')
-    assert [runs(keymap, "nodes", "e"), runs(keymap, "ring", "e")] == ["edit-node", "resize-log"]
+@pytest.mark.parametrize("left", ["l", "resize-log"])
+def test_top_level_entry_takes_the_key_of_a_screen_and_reports_it(file: Path, left: str) -> None:
+    keymap = load(file, f'{left} = "e"')
+    assert [runs(keymap, "nodes", "e"), runs(keymap, "ring", "e")] == ["resize-log", "resize-log"]
     assert set(kinds(keymap)) == {NoticeKind.CONFLICT}
 
 
@@ -178,12 +109,6 @@ def test_editor_key_does_not_conflict_with_a_global_key(file: Path) -> None:
     keymap = load(file, 'q = "^q"')
     assert keymap.global_keys["configuration"] == {"q": "ctrl+q"}
     assert kinds(keymap) == []
-
-
-def test_key_bound_in_both_review_and_rollout_tables_is_a_conflict_but_the_keymap_loads(file: Path) -> None:
-    keymap = load(file, '[review]\nr = "F5"\n[rollout]\nb = "F5"\n[nodes]\na = "F2"\n')
-    assert [runs(keymap, "rollout", "f5"), runs(keymap, "nodes", "f2")] == ["refresh", "add-node"]
-    assert kinds(keymap) == [NoticeKind.CONFLICT]
 
 
 def test_byte_order_mark_and_symbolic_link_are_accepted(file: Path) -> None:
@@ -261,13 +186,13 @@ async def test_every_key_of_every_pane_has_an_action_name() -> None:
 
 
 async def test_remapping_d_and_r_moves_the_doctor_and_refresh_actions_to_the_new_keys(file: Path) -> None:
-    keymap = load(file, '[nodes]\nd = "F3"\n[ring]\nr = "F4"\n')
+    keymap = load(file, '[nodes]\nd = "F3"\no = "F6"\n[ring]\nr = "F4"\n')
     async with console(replace(console_states.ring(), step=Step.NODES), keymap=keymap) as ui:
         await ui.become(replace(ui.workflow.state, busy="connecting"))
         await ui.become(replace(ui.workflow.state, busy=""))
         assert keymap.start_message in ui.words
         await ui.press("question_mark")
-        assert 'remove-dead-node = "F3"' in ui.words
+        assert 'o = "F6" is ignored' in ui.words
         await ui.press("escape", "d")
         assert "keys.toml" not in ui.text
         assert ui.pane.heading != "Doctor"
@@ -282,7 +207,8 @@ async def test_remapping_d_and_r_moves_the_doctor_and_refresh_actions_to_the_new
 
 
 async def test_cluster_list_shows_keymap_notices_at_startup(file: Path, here: Path) -> None:
-    keymap = load(file, '[nodes]\nd = "F3"\n')
+    keymap = load(file, '[nodes]\no = "F3"\n')
+    assert keymap.start_message
     async with cluster_list(here, keymap=keymap) as ui:
         assert keymap.start_message in ui.words
 

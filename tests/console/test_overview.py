@@ -12,7 +12,6 @@ from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
-from corotui.console.keys import default_key
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
@@ -184,15 +183,6 @@ async def test_cluster_opens_on_the_overview_once_it_was_rolled_out(tmp_path: Pa
     assert workflow.state.step is step
 
 
-def test_existing_keys_file_is_not_changed_by_the_new_default_keys(tmp_path: Path) -> None:
-    file = tmp_path / "keys.toml"
-    file.write_text('l = "m"\n[ring]\nw = "F2"\nS = "F3"\n')
-    keymap = read_keymap(file)
-    own = keymap.screen_keys["ring"]
-    assert [default_key(key, own) for key in ("m", "f2", "f3", "S")] == ["", "E", "f3", "S"]
-    assert default_key("m", keymap.global_keys["ring"]) == "l"
-
-
 @pytest.mark.parametrize(
     ("entry", "key"), [('standby = "H"', '"." (actions)'), ('service-check = "F2"', "F2"), ('standby = "F2"', "H")]
 )
@@ -231,7 +221,7 @@ async def test_digits_open_the_tabs_in_their_order() -> None:
     assert visited == ["Overview", "Ring", "Doctor", "Incidents", "Review", "nodes", "fencing"]
 
 
-async def test_digits_in_an_existing_keys_file_still_identify_the_setup_steps(tmp_path: Path) -> None:
+async def test_digits_in_the_keys_file_identify_their_tabs(tmp_path: Path) -> None:
     file = tmp_path / "keys.toml"
     file.write_text('1 = "F1"\n2 = "F2"\n6 = "F6"\ngo-to-configuration = "4"\n')
     async with console(overviews.database(), keymap=read_keymap(file)) as ui:
@@ -239,7 +229,7 @@ async def test_digits_in_an_existing_keys_file_still_identify_the_setup_steps(tm
         for key in ("f1", "f2", "f6", "4"):
             await ui.press(key)
             visited.append(ui.pane.heading or ui.step)
-    assert visited == ["nodes", "software", "Ring", "configuration"]
+    assert visited == ["Overview", "Ring", "nodes", "configuration"]
 
 
 async def test_only_working_fence_devices_share_a_row() -> None:

@@ -113,13 +113,12 @@ def test_missing_generation_raises_usage_error(directory: Directory) -> None:
             generations.number_before(b"one\n")
 
 
-def test_stored_logfiles_are_compatible_with_earlier_releases() -> None:
+def test_single_logfile_of_an_earlier_release_is_read() -> None:
     logs = ("/var/log/a/one", "/var/log/b/two")
     kept = plan_to_json(Plan("db", b"", "", (), logfiles=logs))
-    assert kept["logfile"] == logs[0]
     assert plan_from_json(kept, b"").logfiles == logs
     del kept["logfiles"]
-    assert plan_from_json(kept, b"").logfiles == logs[:1]
+    assert plan_from_json(kept | {"logfile": logs[0]}, b"").logfiles == logs[:1]
     assert plan_from_json(kept | {"logfile": ""}, b"").logfiles == ()
 
 

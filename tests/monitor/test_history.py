@@ -21,7 +21,6 @@ from corotui.directory.directory import Directory
 from corotui.monitor import suspensions
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource
-from corotui.monitor.events.released_text import RELEASED_SOURCES
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import record, store
 from corotui.monitor.history.fill import _fill, parse_journal
@@ -65,8 +64,8 @@ def recorder(directory: Directory, interval: float = 1, report: EventSink = igno
     return recording(directory, EXPECTED, interval=interval, report=report)
 
 
-def released_texts(events: Iterable[RingEvent]) -> list[str]:
-    return [event.released.text for event in events]
+def texts_of(events: Iterable[RingEvent]) -> list[str]:
+    return [event.text for event in events]
 
 
 @pytest.fixture
@@ -81,7 +80,7 @@ def history(directory: Directory) -> Iterator[RingHistory]:
 
 
 def texts(history: RingHistory) -> list[str]:
-    return released_texts(history.events(0, NOW * 2))
+    return texts_of(history.events(0, NOW * 2))
 
 
 def test_sample_round_trips_through_history(history: RingHistory) -> None:
@@ -190,7 +189,7 @@ WITHOUT_NODE3 = ring(*(node_view(name, NAMES[:2], ring_id="1.e") for name in NAM
 
 
 def written(directory: Directory) -> list[str]:
-    return released_texts(latest_events(directory, 0))
+    return texts_of(latest_events(directory, 0))
 
 
 async def until(condition: Callable[[], bool]) -> None:
@@ -284,7 +283,7 @@ async def test_changes_during_monitoring_gap_are_stored_as_inferred_events(
             record_change(ring)
             await asyncio.sleep(0.2)
     events = latest_events(directory, 0)
-    assert released_texts(events) == ["node3 left"]
+    assert texts_of(events) == ["node3 left"]
     assert (events[0].source, events[0].fields.members) == (EventSource.INFERRED, NAMES[:2])
 
 
@@ -341,9 +340,9 @@ def replayed(first: str, third: str = "", until: float = 3000) -> tuple[tuple[Ri
 
 def test_journal_replay_reports_killed_node_as_lost_then_joined() -> None:
     events, ring = replayed(KILLED + BACK, RESTARTED)
-    assert "node3 vanished" in released_texts(events)
-    assert released_texts(events).count("node3 joined") == 1
-    assert not [text for text in released_texts(events) if text.startswith(("node1", "node2"))]
+    assert "node3 was lost" in texts_of(events)
+    assert texts_of(events).count("node3 joined") == 1
+    assert not [text for text in texts_of(events) if text.startswith(("node1", "node2"))]
     assert all(event.source is EventSource.JOURNAL for event in events)
     lost = next(event for event in events if event.kind is EventKind.NODE_LOST)
     assert (int(lost.at), lost.severity, lost.node) == (1000, Severity.WARNING, "node3")
@@ -363,7 +362,7 @@ def test_journal_replay_omits_the_link_failure_that_precedes_a_loss() -> None:
 
 def test_journal_replay_detects_loss_of_node_whose_own_journal_is_unavailable() -> None:
     events, ring = replayed(KILLED)
-    assert "node3 vanished" in released_texts(events)
+    assert "node3 was lost" in texts_of(events)
     assert ring.members == NAMES[:2]
 
 
@@ -372,7 +371,7 @@ def test_replay_resolves_name_of_joining_node_and_skips_old_journal_lines() -> N
     stopped = replace(node_view("node3", running=False, taken_at=1500), node_id=None)
     expected = ExpectedRing(NAMES, {1: "node1", 2: "node2", 3: "node3"})
     events, _ = replay(merge_views([*two, stopped], expected), journals(KILLED + BACK), expected, until=3000)
-    assert released_texts(events) == ["node3 joined"]
+    assert texts_of(events) == ["node3 joined"]
 
 
 def test_journal_replay_ignores_lines_from_corosync_config_test() -> None:
@@ -425,7 +424,7 @@ def test_filling_a_gap_replaces_inferred_events_with_journal_events(directory: D
     assert _fill(directory, gap, HEALTHY, logged, EXPECTED) == ()
     assert texts(history).count("node3 joined") == 1
     assert texts(history).count("node2 left") == 1
-    assert texts(history).count("the ring formed again") <= 1, "the replay already reported the new membership"
+    assert texts(history).count("the membership re-formed") <= 1, "the replay already reported the new membership"
     assert history.last_events(9999, 1)[0].at == 3000
 
 
@@ -471,7 +470,7 @@ def test_monitoring_gaps_are_the_periods_in_which_no_watch_was_running() -> None
 
 def test_no_event_is_inferred_for_node_that_has_not_responded_since_monitoring_gap() -> None:
     assert changes_in_gap(RING, ring(*RING.nodes[:2], node_view("node3", reachable=False, taken_at=0.0)), 1) == ()
-    assert released_texts(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]
+    assert texts_of(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]
 
 
 def test_journal_line_without_a_year_is_dated_in_the_past(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -34,9 +34,13 @@ def hooks_file(tmp_path: Path, text: str) -> Path:
     return path
 
 
+def read(path: Path) -> tuple[Hook, ...]:
+    return read_hooks(path, ["node3"], ignore_event)
+
+
 def test_help_example_is_a_valid_hooks_file(tmp_path: Path) -> None:
     example = textwrap.dedent(HOOKS_EXAMPLE)
-    page, chat = read_hooks(hooks_file(tmp_path, example))
+    page, chat = read(hooks_file(tmp_path, example))
     assert page.command[0] == "/usr/local/bin/page"
     assert page.matches(LOST)
     assert not page.matches(JOINED)
@@ -66,11 +70,11 @@ def test_help_example_is_a_valid_hooks_file(tmp_path: Path) -> None:
 )
 def test_invalid_hooks_file_is_rejected(tmp_path: Path, text: str, what: str) -> None:
     with pytest.raises(FileError, match=what):
-        read_hooks(hooks_file(tmp_path, text))
+        read(hooks_file(tmp_path, text))
 
 
 def test_hooks_file_with_byte_order_mark_and_event_kinds_is_read(tmp_path: Path) -> None:
-    (hook,) = read_hooks(hooks_file(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
+    (hook,) = read(hooks_file(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
     assert hook.matches(LOST)
     assert not hook.matches(JOINED)
 
@@ -79,14 +83,14 @@ def test_huge_hooks_file_is_refused_without_being_read(tmp_path: Path) -> None:
     path = hooks_file(tmp_path, "")
     os.truncate(path, 1 << 40)  # sparse; reading it would exhaust the memory
     with pytest.raises(FileError) as error:
-        read_hooks(path)
+        read(path)
     assert error.value.exit_code == 2
 
 
 def test_hooks_file_that_never_ends_is_a_usage_error(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "hooks.toml", 0o600)
     with pytest.raises(FileError) as error:
-        read_hooks(tmp_path / "hooks.toml")
+        read(tmp_path / "hooks.toml")
     assert error.value.exit_code == 2
 
 
@@ -94,7 +98,7 @@ def test_world_writable_hooks_file_is_rejected(tmp_path: Path) -> None:
     path = hooks_file(tmp_path, '[[hook]]\ncommand = ["page"]\n')
     path.chmod(0o666)
     with pytest.raises(UntrustedFileError):
-        read_hooks(path)
+        read(path)
 
 
 async def test_events_in_quick_succession_are_batched_and_none_is_lost(tmp_path: Path) -> None:
@@ -222,11 +226,12 @@ def test_diagnosis_reaches_only_hooks_that_name_it(hook: Hook, is_called: bool) 
     assert hook.matches(RingEvent(0.0, EventKind.DIAGNOSED, Severity.ERROR, "node2", fields)) == is_called
 
 
-def test_hook_without_filters_gets_no_kind_that_is_newer_than_0_4_0() -> None:
-    interface = (Path(__file__).parents[1] / "released/0.4.0/interface.json").read_text()
+def test_hook_without_filters_gets_the_same_kinds_as_in_0_6_0() -> None:
+    interface = (Path(__file__).parents[1] / "released/0.6.0/interface.json").read_text()
     released = next(line for line in interface.splitlines() if "'cluster-merged'" in line)
     for kind in set(EventKind) - HISTORY_ONLY:
-        assert Hook().matches(RingEvent(0.0, kind, Severity.ERROR, "node2", EventFields())) == (f"'{kind}'" in released)
+        is_default = f"'{kind}'" in released and kind not in ("diagnosed", "check-failed", "check-restored")
+        assert Hook().matches(RingEvent(0.0, kind, Severity.ERROR, "node2", EventFields())) == is_default
 
 
 async def test_bug_in_a_call_does_not_keep_later_events_from_the_hook(monkeypatch, survived_bugs) -> None:

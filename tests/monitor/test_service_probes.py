@@ -13,7 +13,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.model import ProbeHealth, ServiceChecks
+from corotui.cluster.model import ServiceChecks
 from corotui.cluster.reading import Unread
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.bug_log import BugLog
@@ -37,14 +37,15 @@ def server(monkeypatch) -> Iterator[socket.socket]:
 
 
 def checks(server: socket.socket, name: str = "pgsql") -> list[ServiceChecks]:
-    return [ServiceChecks(name, probe=f"127.0.0.1:{server.getsockname()[1]}", probe_health=ProbeHealth.ALWAYS)]
+    return [ServiceChecks(name, probe=f"127.0.0.1:{server.getsockname()[1]}")]
 
 
 async def no_shell(node: str) -> NoReturn:
     raise NodeUnreachableError("not connected", node=node, stage="connect")
 
 
-async def test_failing_probe_is_a_symptom_but_not_a_fault_for_status(server) -> None:
+async def test_failing_probe_is_a_symptom_but_not_a_fault_for_status(server, monkeypatch) -> None:
+    monkeypatch.setattr("corotui.monitor.services.probes._doubt", AsyncMock(return_value=""))  # the nodes confirm it
     ring = with_attempts(RING, await try_services(RING, checks(server), no_shell))
     health = cluster_health(ring)
     assert (health.state, health.has_fault) == (HealthState.UNKNOWN, False)
@@ -106,7 +107,7 @@ async def test_nodes_cannot_confirm_the_failure_of_a_local_tunnel(refused, monke
 
 
 async def test_probe_health_never_makes_no_attempt(refused) -> None:
-    services = [ServiceChecks("pgsql", probe="192.0.2.1:5432", probe_health=ProbeHealth.NEVER)]
+    services = [ServiceChecks("pgsql", probe="192.0.2.1:5432", is_probe_monitored=False)]
     assert not await try_services(RING, services, no_shell, runs_commands_of=["pgsql"])
     assert not refused.called
 

@@ -1,16 +1,21 @@
-"""Every finding code and refusal code of a released version is still emitted for an input that triggered it then."""
+"""Every finding code and refusal code of 0.6.0 is still emitted for an input that triggered it then."""
+
+import json
+import lzma
 
 import pytest
 
-from tests.support.released_recordings import RELEASES, document
+from tests.support.released_recordings import INTERFACE, RECORDINGS, document
 from tests.support.released_replay import emitted_codes
 
 pytestmark = pytest.mark.slow
 
+MORE_INPUTS = json.loads(lzma.decompress((RECORDINGS.parent / "fixtures/code-inputs.json.xz").read_bytes()))
+"""Inputs in the same format, for the checks and codes that the recording lacks."""
 INPUTS = {
-    (release, check, code): given
-    for release in RELEASES
-    for check, inputs in document(release, "codes.json.xz").items()
+    (check, code): given
+    for source in (document(INTERFACE, "codes.json.xz"), MORE_INPUTS)
+    for check, inputs in source.items()
     for code, given in inputs.items()
 }
 
@@ -100,35 +105,18 @@ WITHOUT_INPUT = {
 }
 """Finding codes without a recorded input, with the reason."""
 
-SUPERSEDED = {
-    ("fba7141e", "apply plan", "config-version"): "The file is refused as `conf`.",
-    ("fba7141e", "doctor", "link-down"): "The finding is `unknown`.",
-    ("fba7141e", "doctor", "tool-hung"): "It is reported as part of `daemon-hung`.",
-    ("fba7141e", "member plan", "pacemaker"): "The plan is not refused; the snapshot has no Pacemaker resources.",
-    ("fba7141e", "network", "link-is-routed"): "The finding is `no-common-network`.",
-    ("fba7141e", "network", "name-differs"): "The finding is `name-wrong`.",
-    ("fba7141e", "network", "names-share-address"): "There is no finding.",
-    ("fba7141e", "probe", "udp-rejected"): "The finding is `udp-blocked`.",
-}
-"""Inputs of fba7141e that no longer trigger their code. The input of fe718a0b for the same code is tested instead."""
-
 
 def recorded_codes(*, refusals: bool) -> set[str]:
-    return {code for _, check, code in INPUTS if check.endswith(" plan") == refusals}
+    return {code for check, code in INPUTS if check.endswith(" plan") == refusals}
 
 
-@pytest.mark.parametrize(("release", "check", "code"), [key for key in INPUTS if key not in SUPERSEDED])
-def test_released_code_is_still_emitted_for_its_recorded_input(release: str, check: str, code: str) -> None:
-    assert code in emitted_codes(check, INPUTS[release, check, code])
-
-
-def test_every_code_with_a_superseded_test_input_is_still_covered_by_another_input() -> None:
-    tested = {(check.endswith(" plan"), code) for _, check, code in INPUTS.keys() - SUPERSEDED.keys()}
-    assert {(check.endswith(" plan"), code) for _, check, code in SUPERSEDED} <= tested
+@pytest.mark.parametrize(("check", "code"), INPUTS)
+def test_released_code_is_still_emitted_for_its_recorded_input(check: str, code: str) -> None:
+    assert code in emitted_codes(check, INPUTS[check, code])
 
 
 def test_every_released_finding_code_has_a_test_input_or_is_listed_as_exempt() -> None:
-    released = {code for release in RELEASES for code in document(release, "interface.json")["findings"]}
+    released = set(document(INTERFACE, "interface.json")["findings"])
     assert released - recorded_codes(refusals=False) == WITHOUT_INPUT.keys()
 
 

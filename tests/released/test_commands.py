@@ -1,4 +1,4 @@
-"""Tests that offline commands handle recorded inputs as released versions did: codes, JSON keys and limits."""
+"""Tests that offline commands handle recorded inputs as 0.6.0 did: codes, JSON keys and limits."""
 
 import json
 from collections.abc import Callable, Mapping, Sequence
@@ -9,7 +9,7 @@ import pytest
 
 from corotui.cli.main import main
 from tests.support.json_keys import key_types
-from tests.support.released_recordings import RELEASES, cases, document
+from tests.support.released_recordings import INTERFACE, cases, document
 
 pytestmark = pytest.mark.slow
 
@@ -17,19 +17,8 @@ Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
 
 CONF_CODES = cases("conf-codes.jsonl", "code")
 LIMITS = cases("limits.jsonl", "limit")
-KEYS = {release: document(release, "json-keys.json") for release in RELEASES}
-
-MORE_SPECIFIC = {
-    "fba7141e/after-open-brace": "trailing-comment",
-    "fba7141e/around-close-brace": "trailing-comment",
-    "fba7141e/device-votes": "device-ffsplit",
-    "fba7141e/no-links": "nodelist-missing",
-    "fba7141e/quorum-nodes": "nodelist-missing",
-}
-"""Inputs for which the two releases disagree -> the code of fe718a0b. Its own inputs still require the older code."""
-
-RAISED = {"fba7141e/conf lines": 4}
-"""Limits that were raised -> factor by which the input must grow. A corosync.conf may now have 20,000 lines."""
+KEYS = document(INTERFACE, "json-keys.json")
+REMOVED_KEYS: dict[str, set[str]] = {}
 
 
 @pytest.fixture
@@ -51,33 +40,28 @@ def test_conf_check_emits_released_code(name: str, run: Run) -> None:
     case = CONF_CODES[name]
     exit_code, (checked,) = run(case["words"], case["files"])
     found = [(diagnostic["code"], diagnostic["severity"]) for diagnostic in checked["diagnostics"]]
-    accepted = (case["code"], MORE_SPECIFIC.get(name))
-    assert any((code, case["severity"]) in found for code in accepted), found
+    assert (case["code"], case["severity"]) in found
     assert exit_code == case["exit code"]
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_every_released_conf_code_has_a_test_input(release: str) -> None:
-    # fe718a0b lists codes that it never emitted. Their inputs are those of fba7141e.
+def test_every_released_conf_code_has_a_test_input() -> None:
     recorded = {case["code"] for case in CONF_CODES.values()}
     recorded.add("file-too-large")  # an error without a diagnostic, whose inputs are in limits.jsonl
-    assert set(document(release, "interface.json")["findings of conf check"]) <= recorded
+    assert set(document(INTERFACE, "interface.json")["findings of conf check"]) <= recorded
 
 
-@pytest.mark.parametrize(
-    ("release", "command"), [(release, command) for release in RELEASES for command in KEYS[release]["commands"]]
-)
-def test_json_output_keeps_released_keys_and_types_at_every_depth(release: str, command: str, run: Run) -> None:
-    recorded = KEYS[release]["commands"][command]
-    exit_code, documents = run(command.split(), KEYS[release]["files"])
+@pytest.mark.parametrize("command", KEYS["commands"])
+def test_json_output_keeps_released_keys_and_types_at_every_depth(command: str, run: Run) -> None:
+    recorded = KEYS["commands"][command]
+    exit_code, documents = run(command.split(), KEYS["files"])
     today = key_types(documents)
     assert {path: today.get(path) for path in recorded["keys"]} == recorded["keys"]
     assert exit_code == recorded["exit code"]
 
 
 @pytest.mark.parametrize("name", LIMITS)
-def test_input_size_limits_of_earlier_releases_are_still_enforced(name: str, run: Run) -> None:
+def test_input_size_limits_of_the_release_are_still_enforced(name: str, run: Run) -> None:
     case = LIMITS[name]
-    content = "".join(text * count for text, count in case["parts"]) * RAISED.get(name, 1)
+    content = "".join(text * count for text, count in case["parts"])
     exit_code, (printed,) = run(case["words"], {case["file"]: content})
     assert (exit_code, printed.get("error")) == (case["exit code"], case["error"])

@@ -1,4 +1,4 @@
-"""Tests that programs written for a released version keep working: no part of its interface is removed or changed."""
+"""Tests that programs written for 0.6.0 keep working: only the listed parts of its interface are removed or changed."""
 
 import copy
 import json
@@ -12,11 +12,10 @@ from typing import Any
 
 import pytest
 
-from corotui.monitor.events.hooks import read_hooks
-from tests.support.interface import interface, ring_events
+from tests.support.interface import interface
+from tests.support.released_recordings import INTERFACE, RECORDINGS, document
 
-RECORDS = sorted(Path(__file__).parent.glob("*/interface.json"))
-PRINTED = sorted(Path(__file__).parent.glob("*/printed/*.json"))
+PRINTED = sorted((RECORDINGS / INTERFACE).glob("printed/*.json"))
 KINDS = {
     dict: "object",
     list: "list",
@@ -28,25 +27,8 @@ KINDS = {
 }
 Shape = Mapping[str, set[str]]
 WORDED = ("keys", "events of the ring")
-"""Parts of a recording that contain human-readable text. They are compared by behavior, not by text."""
-SAME_ACTION = {
-    "dead": "remove dead",
-    "type network": "add network",
-    "diff": "difference",
-    "keep if it fails": "keep a failed change",
-}
-"""The record of fe718a0b has two labels for each of these actions: one for its former key, one for its new key."""
-WIDENED = {
-    *(
-        f"verbs: {command}: 1: 'a value or none, else .' is now 'a value or none'"
-        for command in ("status", "watch", "doctor", "report")
-    ),
-    "verbs: member add: 2: 'a value, required' is now 'any number'",
-}
-"""Arguments that accept more than they did. Without an argument, these commands still use the current directory if it
-has a cluster.toml, and `member add` still needs a node or an inventory."""
-NEVER_IN_FILES = {"keys: everywhere: 0 is gone", "keys: everywhere: V is gone"}
-"""Keys of 0.2.0. Its keys.toml could identify their actions only by name, and the names still work."""
+"""Parts of a recording that contain human-readable text. tests/monitor/test_hook_patterns.py checks the events."""
+REMOVED: set[str] = set()
 
 today = cache(interface)
 
@@ -90,7 +72,7 @@ def shapes(recorded: dict[str, Any], command: str) -> list[Shape]:
                     found[key].add("nothing")
         return found
 
-    return [shape(document["keys"]) for document in recorded["documents"] if command in document["of"]]
+    return [shape(item["keys"]) for item in recorded["documents"] if command in item["of"]]
 
 
 def lost_keys(old: Shape, new: Shape) -> Iterator[str]:
@@ -109,8 +91,8 @@ def lost_documents(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
     """Yield the incompatibilities between each old document and the most similar current document."""
     for command in old["verbs"]:
         candidates = shapes(new, command)
-        for document in shapes(old, command):
-            losses = min((list(lost_keys(document, item)) for item in candidates), key=len, default=["all is gone"])
+        for shape in shapes(old, command):
+            losses = min((list(lost_keys(shape, item)) for item in candidates), key=len, default=["all is gone"])
             yield from (f"{command} --json: {loss}" for loss in losses)
 
 
@@ -119,7 +101,7 @@ def lost_bindings(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
     for table, labels in old["keys"].items():
         now = new["keys"].get(table, {})
         yield from (f"keys: {table}: {key} is gone" for key in labels if key not in now)
-        actions = {key: SAME_ACTION.get(label, label) for key, label in labels.items() if key in now}
+        actions = {key: label for key, label in labels.items() if key in now}
         for first, second in combinations(actions, 2):
             if (actions[first] == actions[second]) != (now[first] == now[second]):
                 yield f"keys: {table}: {first} or {second} has another action"
@@ -131,21 +113,9 @@ def losses(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
     return [*lost(values, new), *lost_calls(old, new), *lost_bindings(old, new), *lost_documents(old, new)]
 
 
-@pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
 @pytest.mark.slow
-def test_released_interface_is_preserved(record: Path) -> None:
-    found = [loss for loss in losses(json.loads(record.read_text()), today()) if loss not in WIDENED | NEVER_IN_FILES]
-    assert not found, "\n".join(found)
-
-
-@pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
-def test_released_event_texts_still_match_as_hook_patterns(record: Path, tmp_path: Path) -> None:
-    patterns = json.loads(record.read_text())["events of the ring"]
-    file = tmp_path / "hooks.toml"
-    file.write_text("".join(f'[[hook]]\ncommand = ["true"]\nevents = ["{pattern}"]\n' for pattern in patterns))
-    events = ring_events()
-    hooks = zip(patterns, read_hooks(file), strict=True)
-    assert [pattern for pattern, hook in hooks if not any(map(hook.matches, events))] == []
+def test_released_interface_is_preserved_except_for_the_listed_removals() -> None:
+    assert set(losses(document(INTERFACE, "interface.json"), today())) == REMOVED
 
 
 @cache
@@ -167,7 +137,7 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
             yield from unknown(item, shape, f"{at}[]")
 
 
-@pytest.mark.parametrize("file", PRINTED, ids=lambda path: f"{path.parents[1].name}/{path.stem}")
+@pytest.mark.parametrize("file", PRINTED, ids=lambda path: path.stem)
 def test_released_json_output_matches_current_schema(file: Path) -> None:
     command = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
@@ -180,10 +150,10 @@ def test_released_json_output_matches_current_schema(file: Path) -> None:
         (lambda new: new["verbs"]["apply"].pop("--yes"), "verbs: apply: --yes is gone"),
         (lambda new: new["verbs"]["doctor"].update({"--at": ""}), "verbs: doctor: --at: 'a value' is now ''"),
         (lambda new: new["verbs"]["plan"].update({"--why": "a value, required"}), "plan requires --why"),
-        (lambda new: new["keys"]["nodes"].pop("d"), "keys: nodes: d is gone"),
+        (lambda new: new["keys"]["nodes"].pop("X"), "keys: nodes: X is gone"),
         (
-            lambda new: new["keys"]["nodes"].update(d=new["keys"]["nodes"]["x"]),
-            "keys: nodes: x or d has another action",
+            lambda new: new["keys"]["nodes"].update(X=new["keys"]["nodes"]["x"]),
+            "keys: nodes: x or X has another action",
         ),
         (lambda new: new["findings"].remove("host-firewall"), "findings: host-firewall is gone"),
         (lambda new: new["objects in documents"]["Finding"].pop(".code"), "check --json: .findings[].code is gone"),

@@ -31,7 +31,7 @@ from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import recovered
-from tests.support.released_recordings import RECORDINGS, RELEASES, document
+from tests.support.released_recordings import RECORDINGS, document
 from tests.support.rollout.approved import with_flags
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.machines import ring_of as ring_of_machines
@@ -44,6 +44,8 @@ Machines = dict[str, Machine]
 NUMBERED = ("0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0")
 """These releases were recorded in the same states as 869c02f2."""
 RECENT = ("869c02f2", *NUMBERED)
+RELEASES = ("fba7141e", "fe718a0b", *RECENT)
+"""The releases with reports, histories and practice records."""
 
 # The settings that were changed in each corosync.conf. "-" means no change, and "none" means no file.
 OPENED = {

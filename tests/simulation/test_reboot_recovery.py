@@ -6,8 +6,10 @@ import pytest
 
 from corotui.changes.reboot.cycle import NodeReboot
 from corotui.changes.reboot.record import NodeProgress
+from corotui.cluster.dataclass_json import encode
+from corotui.engine.approve.harms import Accepted, Harm, HarmKind
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
-from corotui.engine.record.journal import Journal, RunState
+from corotui.engine.record.journal import ACCEPTED, Journal, RunState
 from tests.support.rollout.reboot_runs import record_of
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.layouts import LAYOUTS
@@ -29,7 +31,8 @@ def test_recovery_shows_the_switchover_and_inherits_the_flag_only_if_it_was_anno
 ) -> None:
     cycle = NodeCycle("node1", True, "node1", leaving=announced)
     record = record_of(cycle, NodeProgress("node1", is_drained=True)).to_json()
-    record["rolling_reboot"] |= {"allows_moves": True, "allowed_findings": []}  # as 0.3.0 has stored it
+    harms = (Harm(HarmKind.INSTANCE_STOP), *(Harm(HarmKind.INTERRUPTION, move.service) for move in announced))
+    record[ACCEPTED] = encode(Accepted(harms))
     with Journal(driver.directory) as journal:
         journal.end(journal.begin("Reboot", record), RunState.OPEN)
     plan = driver.plan("recover", code=code)

@@ -1,21 +1,23 @@
-"""Sequences of rings that produce every kind of event, in every variant of its sentence.
-
-The sentences that a release prints for them are recorded with that release on the module path:
-
-    python -m tests.support.event_scenarios > tests/fixtures/ring/events-COMMIT.json
-"""
+"""Sequences of rings that produce every kind of event, in every variant of its sentence."""
 
 import json
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import cache
+from pathlib import Path
 from typing import Any
 
+from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.history.store import changes_in_gap
 from corotui.monitor.model import DeviceView, Ring, RingEvent
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
+from corotui.monitor.services.checks import CheckTracker
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
+from corotui.workflow.announcements import diagnosed_event
+from tests.support import overviews
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,
@@ -27,9 +29,14 @@ from tests.support.changing_rings import (
     ring,
     without_node3,
 )
+from tests.support.console_states import FIREWALL
+from tests.support.fencing_logs import FAILED_RESOURCE, NOT_FENCED
+from tests.support.incident_logs import START, log_set
 from tests.support.ring_outputs import node_view
 
 Scenario = tuple[str, tuple[RingEvent, ...]]
+STORED_SENTENCES = json.loads((Path(__file__).parents[1] / "fixtures/ring/events-fe718a0b.json").read_text())
+"""For each scenario, the text, detail, severity and node that releases up to 0.6.0 stored for its events."""
 
 
 def scenarios() -> dict[str, tuple[RingEvent, ...]]:
@@ -141,12 +148,16 @@ def _pacemaker() -> Iterator[Scenario]:
         yield setting, between(running("node1"), running("node1", origins=(setting,)), running("node1"))
 
 
-def released_form(event: RingEvent) -> list[object]:
-    """Return the values that a hook of every release receives for the event."""
-    document = event.to_json()
-    return [document[key] for key in ("text", "detail", "severity", "node")]
+current_scenarios = cache(scenarios)
 
 
-if __name__ == "__main__":
-    lines = [f" {json.dumps(name)}: {json.dumps([*map(released_form, found)])}" for name, found in scenarios().items()]
-    print("{\n" + ",\n".join(lines) + "\n}")
+def all_events() -> list[RingEvent]:
+    """Return at least one event of each kind that a hook can get."""
+    logged = (logged_events(log_set(log), START).events for log in (FAILED_RESOURCE, NOT_FENCED))
+    diagnosed = [diagnosed_event(FIREWALL, "open UDP 5405 on node3")]
+    tracker = CheckTracker()
+    checked = []
+    for outcome in (CheckOutcome.FAILED, CheckOutcome.PASSED):
+        result = ServiceCheckResult("pgsql", outcome, "node2", "read-only")
+        checked += tracker.update(replace(overviews.database().ring, checks=(result,)), START + len(checked))
+    return [event for events in (*current_scenarios().values(), *logged, diagnosed, checked) for event in events]

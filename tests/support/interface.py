@@ -1,4 +1,4 @@
-"""Describe the public interface of corotui by inspecting the running code. Later releases must keep all of it.
+"""Describe the public interface of corotui by inspecting the running code.
 
     python -m tests.support.interface > tests/released/VERSION/interface.json
 
@@ -19,14 +19,14 @@ from corotui.cli.commands.metrics import ring_metrics
 from corotui.cli.commands.schema import command_schema
 from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import subcommands
+from corotui.cluster.events import ignore_event
 from corotui.conf.codes import CODES
-from corotui.console.keymap.actions import ACTIONS, key_table
-from corotui.console.keymap.entries import OLD_KEYS
+from corotui.console.keymap.actions import key_table
 from corotui.directory.directory import Directory
 from corotui.monitor.events.hooks import message, read_hooks
-from corotui.monitor.model import DeviceView, RingEvent
+from corotui.monitor.model import DeviceView
 from corotui.stack.messages.glossary import load_finding_codes
-from corotui.workflow.state import STEP_NAMES, Step
+from corotui.workflow.state import Step
 from tests.support import changing_rings as rings
 from tests.support.console_scenes import PANES
 from tests.support.open_console import console
@@ -70,7 +70,7 @@ HOOKS_TOML = """
 command = ["/bin/page", "db"]
 [[hook]]
 url = "https://host/hook"
-events = ["* vanished*"]
+events = ["* was lost*"]
 severity = "warning"
 wait = 1
 interval = 2.5
@@ -85,7 +85,6 @@ def interface() -> dict[str, object]:
         "findings": sorted(load_finding_codes()),
         "findings of conf check": sorted(CODES),
         "metrics": dict(_metrics()),
-        "events of the ring": sorted({event.released.text for event in ring_events()}),
         "keys": asyncio.run(_keys()),
         **_files(),
         **_documents(),
@@ -133,31 +132,6 @@ def _metrics() -> Iterator[tuple[str, str]]:
         yield family.name, " ".join([family.type, *sorted(labels)])
 
 
-def ring_events() -> list[RingEvent]:
-    """Return the events of the usual changes of a three-node cluster."""
-    whole, both = rings.healthy_ring(), ("node2", "node3")
-    alone = node_view("node3", ("node3",), ring_id="3.d", quorate=False, down=rings.REST)
-    lost = (node_view(name, both, ring_id="2.d", quorate=False, down=("node1",)) for name in both)
-    first = node_view("node1", ("node1",), ring_id="1.d", token_losses=1, down=both)
-    silent = rings.ring(*(node_view(name, reachable=False) for name in rings.EXPECTED))
-    hung = rings.ring(*(node_view(name, hung=name == "node3") for name in rings.EXPECTED))
-    linked = [rings.linked(name) for name in rings.EXPECTED]
-    cut = [rings.linked(name, (1, "node3")) for name in rings.REST]
-    cut.append(rings.linked("node3", (1, "node1"), (1, "node2")))
-    reloaded = (replace(view, settings={**rings.TIMERS, "totem.token": "2000"}) for view in linked)
-    sequences = (
-        (whole, rings.without_node3(rings.GONE, token_losses=0), whole),
-        (whole, rings.without_node3(rings.GONE)),
-        (whole, rings.without_node3(alone), whole),
-        (whole, rings.ring(first, *lost), whole),
-        (whole, silent, whole),
-        (whole, hung, whole),
-        (rings.ring(*linked), rings.ring(*cut), rings.ring(*linked)),
-        (rings.ring(*linked), rings.ring(*reloaded)),
-    )
-    return [event for sequence in sequences for event in rings.between(*sequence)]
-
-
 async def _keys() -> dict[str, dict[str, str]]:
     """Return the label of each default key in each table of keys.toml, across all states of the cluster."""
     found: dict[str, dict[str, str]] = {step.value: {} for step in Step}
@@ -168,10 +142,7 @@ async def _keys() -> dict[str, dict[str, str]]:
                 await driver.show(scene)
                 for key in driver.pane.key_bindings(driver.workflow.state):
                     found[key_table(Step(driver.step))].setdefault(key.key, key.label)
-    tables = {name: dict(found[key_table(step)]) for name, step in STEP_NAMES.items()}
-    for name, step in STEP_NAMES.items():
-        moved = {key: ACTIONS[action].key for key, action in OLD_KEYS.get(name, {}).items()}
-        tables[name] |= {former: found[key_table(step)][now] for former, now in moved.items()}
+    tables = {table: found[table] for table in map(key_table, Step)}
     tables["everywhere"] = everywhere
     return tables
 
@@ -184,7 +155,9 @@ def _files() -> dict[str, object]:
         (event,) = rings.between(rings.healthy_ring(), rings.without_node3(rings.GONE))
         return {
             "cluster.toml": json.loads(json.dumps(asdict(Directory(Path(folder)).read_cluster()))),
-            "file of hooks": [json.loads(json.dumps(asdict(hook))) for hook in read_hooks(hooks)],
+            "file of hooks": [
+                json.loads(json.dumps(asdict(hook))) for hook in read_hooks(hooks, ["node1"], ignore_event)
+            ],
             "a hook gets": _types(json.loads(message("db", (event,)))),
         }
 

@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 RECORDINGS = Path(__file__).parents[1] / "released"
-RELEASES = sorted(path.parent.name for path in RECORDINGS.glob("*/interface.json"))
+INTERFACE = "0.6.0"
+"""The only release whose interface is recorded. The folders of the others have only their stored data."""
 
 
 def document(release: str, name: str) -> Any:
@@ -16,10 +17,6 @@ def document(release: str, name: str) -> Any:
 
 
 def cases(name: str, key: str) -> dict[str, Any]:
-    """Return the lines of a JSON Lines file of every release, by "RELEASE/value of `key`"."""
-    found = {}
-    for release in RELEASES:
-        for line in (RECORDINGS / release / name).read_text().splitlines():
-            case = json.loads(line)
-            found[f"{release}/{case[key]}"] = case
-    return found
+    """Return the lines of a JSON Lines file of the interface recording, by their value of `key`."""
+    lines = (RECORDINGS / INTERFACE / name).read_text().splitlines()
+    return {case[key]: case for case in map(json.loads, lines)}

@@ -12,8 +12,6 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.monitor.events.kinds import EventSource
-from corotui.monitor.events.released_text import RELEASED_SOURCES
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
@@ -114,7 +112,7 @@ async def test_event_during_monitoring_gap_is_reported_once(
     workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The watch notices the change when this machine resumes, and the journals provide the real time."""
-    left = legacy_event(time.time() - 60, "node3 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.JOURNAL]}")
+    left = legacy_event(time.time() - 60, "node3 left", detail="2 members, from the nodes' journals")
     in_journals = [(left,), (), ()]  # there was no gap before the watch
 
     async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent]:

@@ -1,7 +1,4 @@
-"""What the journal stores about an everyday action, so that another process can recover it. Pure.
-
-The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
-"""
+"""What the journal stores about an everyday action, so that another process can recover it. Pure."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -50,7 +47,7 @@ class ActionRecord:
             "inverse": self.inverse and _request_to_json(self.inverse),
             "moved_resource": self.moved_resource,
         }
-        return {EVERYDAY_ACTION: action, "overrides": [], IS_PORTABLE: True}  # corotui 0.3.0 requires "overrides"
+        return {EVERYDAY_ACTION: action, IS_PORTABLE: True}
 
 
 def read_record(saved: Mapping[str, Any]) -> ActionRecord | None:  # Any: JSON

@@ -27,7 +27,6 @@ from corotui.engine.nodes.node_plan import (
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.expectation import Expectation
 from corotui.engine.predict.impact import NO_IMPACT, Impact
-from corotui.engine.predict.impact_text import describe_quorum, describe_rollback
 from corotui.engine.requests import (
     DEFAULT_OPTIONS,
     ConfRequest,
@@ -360,8 +359,6 @@ class Plan:
             "found": list(self.report.found),
             "settings": list(self.report.settings),
             "steps": encode(self.report.steps),
-            "price": "" if self.changes_nothing else describe_quorum(self.impact.quorum),
-            "way_back": "" if self.changes_nothing else describe_rollback(self.impact.rollback),
             **gate_json(self),
         }
 

@@ -92,12 +92,9 @@ def _decode[K: (Plan, NodePlan)](kind: type[K], saved: Mapping[str, Any], **valu
 
 
 def plan_to_json(plan: Plan) -> dict[str, Any]:  # Any: JSON
-    """Return the plan as it is stored in the journal.
-
-    The JSON key `links_out` is included for `recover`, and `logfile` for earlier corotui releases.
-    """
+    """Return the plan as it is stored in the journal. The JSON key `links_out` is included for `recover`."""
     links_out = list(plan.link_move.links) if plan.link_move else []
-    return {**_encode(plan), "links_out": links_out, "logfile": next(iter(plan.logfiles), "")}
+    return {**_encode(plan), "links_out": links_out}
 
 
 def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON from `plan_to_json`

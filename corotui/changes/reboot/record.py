@@ -1,7 +1,4 @@
-"""What the journal stores about a reboot, so that another process can continue it and write its report. Pure.
-
-The record has none of the keys of a rollout. Earlier releases therefore refuse to recover it, and can only close it.
-"""
+"""What the journal stores about a reboot, so that another process can continue it and write its report. Pure."""
 
 from collections.abc import Mapping
 from dataclasses import field, replace

@@ -1,7 +1,6 @@
 """`corotui new` and `corotui adopt`: create cluster directories."""
 
 import argparse
-import re
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +18,6 @@ from corotui.cluster.node_list import without_link_addresses
 from corotui.cluster.phrasing import format_count
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.errors import NodeUnreachableError
 from corotui.workflow import clusters
 from corotui.workflow.peer_hosts import shared_settings
 
@@ -47,26 +45,6 @@ async def new(args: argparse.Namespace, out: Output) -> int:
 
 async def adopt(args: argparse.Namespace, out: Output) -> int:
     """Create a cluster directory from the configuration of one node of a running cluster."""
-    first, second = args.directory, args.host
-    if _directory_hint(first) <= _directory_hint(second):
-        args.directory, args.host = second, first  # HOST DIR, which existing scripts use
-    try:
-        return await _adopt(args, out)
-    except NodeUnreachableError as error:
-        if error.stage != "resolve" or _directory_hint(first) != _directory_hint(second):
-            raise
-    args.directory, args.host = first, second
-    return await _adopt(args, out)
-
-
-def _directory_hint(word: str) -> int:
-    """Return 1 if the word looks like a path, -1 if it looks like an SSH destination, and 0 if it could be either."""
-    if "/" in word or word.startswith("."):
-        return 1
-    return -1 if re.search(r"[@:=]|^[0-9.]+$", word) else 0
-
-
-async def _adopt(args: argparse.Namespace, out: Output) -> int:
     target = Path(args.directory)
     contact = parse_node(args.host, sudo=args.sudo, key=args.key)
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)

@@ -46,7 +46,7 @@ from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RingPast, clipped
-from corotui.monitor.stability.text import describe_missed, loss_events, with_losses
+from corotui.monitor.stability.text import describe_missed, with_losses
 from corotui.monitor.stability.timeline import SPANS, make_axis, make_timeline, span_since
 from corotui.monitor.suspensions import Suspensions
 from corotui.stack.logs.past_times import parse_past
@@ -133,10 +133,11 @@ async def watched_ring(
 
     If recording or a hook fails, the failure is reported and monitoring continues.
     """
-    hooks = read_hooks(args.hooks) if args.hooks else ()
+    report = partial(print_note, out)
+    hooks = read_hooks(args.hooks, workflow.state.node_names, report) if args.hooks else ()
     workflow.ring.diagnoses_unasked = diagnoses and not args.no_doctor
     async with (
-        hooked(hooks, workflow.state.cluster.name, partial(print_note, out)) as call_hooks,
+        hooked(hooks, workflow.state.cluster.name, report) as call_hooks,
         aclosing(workflow.ring.changes(args.interval, record=args.record)) as changes,
     ):
         async for change in changes:
@@ -245,8 +246,7 @@ def _print_changes(
     out.document(
         {"since": since, "until": now, "events": events, "gaps": monitoring_gaps, "runs": operations, **stability}
     )
-    # Programs may count on the re-formed memberships in CSV.
-    events = [*events, *loss_events(disturbances)] if args.csv else with_losses(events, disturbances)
+    events = with_losses(events, disturbances)
     unmonitored = [
         RingEvent(gap.began, EventKind.NOT_MONITORED, fields=EventFields(until=gap.ended))
         for gap in monitoring_gaps

@@ -45,7 +45,7 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
     print_plan(out, setup, is_preview=True)
-    # Released versions exit with 0 for a plan whose restart interrupts quorum, and `plan` has no flag to allow it.
+    # A restart that interrupts quorum does not count, because `plan` has no flag to allow it.
     is_refused = any(refusal.code != QUORUM_LOSS for refusal in refusals_of(setup))
     return exit_codes.REFUSED if is_refused else exit_codes.DONE
 
@@ -99,7 +99,7 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
         pulled = await workflow.pull.plan(args.source)
         before = pulled.before[1]
         diff = diff_documents(parse(before or b""), parse(pulled.conf))
-        # Released versions did not prompt, so a script without a terminal must not need --yes.
+        # No node is changed, so a script without a terminal does not need --yes.
         if pulled.discards_edit and has_terminal() and not (args.yes or out.json):
             out.lines([UNSAVED_EDIT, *(change.sentence for change in diff.changes)])
             await confirm(out, "Replace the local file?", yes=False, refusal="The local corosync.conf was kept.")

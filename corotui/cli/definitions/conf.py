@@ -1,7 +1,5 @@
 """`corotui conf` and its subcommands, which work on a corosync.conf file without contacting any node."""
 
-import argparse
-
 from corotui.cli.definitions.arguments import add_flag
 from corotui.cli.definitions.command import Group
 from corotui.cli.parser import Parser
@@ -177,4 +175,3 @@ def _format(parser: Parser) -> None:
         examples={"corotui conf format corosync.conf": "Print the reformatted file"},
     )
     layout.add_argument("files", nargs=1, metavar="FILE", help=_FILE_HELP)
-    layout.add_argument("--corosync", help=argparse.SUPPRESS)  # the first build accepted it, without any effect

@@ -129,13 +129,6 @@ class Option:
         descriptions = {"address": "an IP address or host name", "path": "a path", "words": "a list of words"}
         return descriptions.get(self.kind, "text")
 
-    def _defaults_json(self) -> dict[str, str]:
-        defaults = {str(first): default for first, default in self.defaults}
-        # Existing scripts look up the defaults of 3.2 under "main", the branch that became that release.
-        if "3.2.0" in defaults:
-            defaults["main"] = defaults["3.2.0"]
-        return defaults
-
     def to_json(self) -> dict[str, object]:
         """Return the option as a JSON object, with corosync releases as strings."""
         return {
@@ -148,7 +141,7 @@ class Option:
             "unit": self.unit,
             "zero": self.zero_means,
             "default": self.default,
-            "defaults": self._defaults_json(),
+            "defaults": {str(first): default for first, default in self.defaults},
             "since": None if self.since <= _FIRST else str(self.since),
             "until": None if self.until is None else str(self.until),
             "gap": None if self.gap is None else [str(end) for end in self.gap],

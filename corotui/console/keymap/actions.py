@@ -1,4 +1,4 @@
-"""The actions that keys.toml can bind. For compatibility, never rename an action or change its meaning."""
+"""The actions that keys.toml can bind. Their names are part of the interface."""
 
 from corotui.classes import dataclass
 from corotui.workflow.state import Step
@@ -21,7 +21,7 @@ STEP_KEYS = {
 
 
 def key_table(step: Step) -> str:
-    """Return the screen whose keys a step uses. Existing files set the keys for prerequisites under [software]."""
+    """Return the screen whose keys a step uses. Prerequisites shares the table [software]."""
     return Step.SOFTWARE.value if step is Step.PREREQUISITES else step.value
 
 
@@ -36,21 +36,8 @@ class BindableAction:
     """The screens that have their own handler for this action."""
     is_global: bool = False
     """True if the main screen handles the key in every step."""
-    is_disruptive: bool = False
-    """True if the action leads to a change on the nodes."""
     is_editor_only: bool = False
     """True if the key works only while the editor has the focus."""
-    former_key: str = ""
-    """The action's default key in earlier releases, by which keys.toml can still identify it."""
-    is_named_only: bool = False
-    """True if keys.toml can identify the action only by its name. Its default key is newer than some files."""
-
-    @property
-    def file_keys(self) -> tuple[str, ...]:
-        """The keys by which an entry of keys.toml can identify the action."""
-        if self.former_key:
-            return (self.former_key,)
-        return () if self.is_named_only else (self.key,)
 
     def exists_on(self, screen: str) -> bool:
         """True if the action is available on the screen."""
@@ -61,24 +48,12 @@ def _global(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens, is_global=True)
 
 
-def _go_to(screen: str, key: str, former_key: str = "") -> BindableAction:
-    return BindableAction(f"go-to-{screen}", key, is_global=True, former_key=former_key, is_named_only=not former_key)
-
-
 def _local(name: str, key: str, *screens: str) -> BindableAction:
     return BindableAction(name, key, screens)
 
 
-def _disruptive(name: str, key: str, *screens: str) -> BindableAction:
-    return BindableAction(name, key, screens, is_disruptive=True)
-
-
-def _action(name: str, key: str, *screens: str) -> BindableAction:
-    return BindableAction(name, key, screens or ("ring",), is_disruptive=True, is_named_only=True)
-
-
-def _editor(name: str, key: str, *, is_named_only: bool = False) -> BindableAction:
-    return BindableAction(name, key, ("configuration",), is_editor_only=True, is_named_only=is_named_only)
+def _editor(name: str, key: str) -> BindableAction:
+    return BindableAction(name, key, ("configuration",), is_editor_only=True)
 
 
 _ALL = (
@@ -92,19 +67,19 @@ _ALL = (
     _global("back", "escape"),
     _global("previous-step", "left"),
     _global("next-step", "right"),
-    _go_to("overview", "1"),
-    _go_to("ring", "2", former_key="6"),
-    _go_to("doctor", "3"),
-    _go_to("incidents", "4"),
-    _go_to("review", "5"),
-    _go_to("nodes", STEP_KEYS[Step.NODES], former_key="1"),
-    _go_to("prerequisites", STEP_KEYS[Step.PREREQUISITES]),
-    _go_to("software", STEP_KEYS[Step.SOFTWARE], former_key="2"),
-    _go_to("network", STEP_KEYS[Step.NETWORK], former_key="3"),
-    _go_to("configuration", STEP_KEYS[Step.CONFIGURATION], former_key="4"),
-    _go_to("rollout", STEP_KEYS[Step.ROLLOUT], former_key="5"),
-    _go_to("fencing", STEP_KEYS[Step.FENCING]),
-    BindableAction("actions", "full_stop", is_global=True, is_named_only=True),
+    _global("go-to-overview", "1"),
+    _global("go-to-ring", "2"),
+    _global("go-to-doctor", "3"),
+    _global("go-to-incidents", "4"),
+    _global("go-to-review", "5"),
+    _global("go-to-nodes", STEP_KEYS[Step.NODES]),
+    _global("go-to-prerequisites", STEP_KEYS[Step.PREREQUISITES]),
+    _global("go-to-software", STEP_KEYS[Step.SOFTWARE]),
+    _global("go-to-network", STEP_KEYS[Step.NETWORK]),
+    _global("go-to-configuration", STEP_KEYS[Step.CONFIGURATION]),
+    _global("go-to-rollout", STEP_KEYS[Step.ROLLOUT]),
+    _global("go-to-fencing", STEP_KEYS[Step.FENCING]),
+    _global("actions", "full_stop"),
     _global("switch-pane", "tab"),
     _global("next-match", "n"),
     _global("previous-match", "N"),
@@ -115,10 +90,10 @@ _ALL = (
     _global("resize-log", "l"),
     _global("save-log", "ctrl+s"),
     _local("refresh", "r", *SCREENS),
-    _disruptive("main-action", "enter", *STEPS),
+    _local("main-action", "enter", *STEPS),
     _local("fix", "f", "software", "network", "configuration", "ring"),
-    BindableAction("show-commands", "v", ("software", "network", "rollout"), is_named_only=True),
-    BindableAction("ignore-errors", "I", ("nodes", "software", "network", "rollout"), is_named_only=True),
+    _local("show-commands", "v", "software", "network", "rollout"),
+    _local("ignore-errors", "I", "nodes", "software", "network", "rollout"),
     _local("open-cluster", "enter", CLUSTER_LIST),
     _local("new-cluster", "n", CLUSTER_LIST),
     _local("adopt-cluster", "a", CLUSTER_LIST),
@@ -126,65 +101,65 @@ _ALL = (
     _local("tour", "t", CLUSTER_LIST),
     _local("add-node", "a", "nodes"),
     _local("edit-node", "e", "nodes"),
-    _disruptive("remove-node", "x", "nodes"),
-    _disruptive("remove-dead-node", "X", "nodes"),
+    _local("remove-node", "x", "nodes"),
+    _local("remove-dead-node", "X", "nodes"),
     _local("skip-node", "w", "nodes"),
     _local("choose-method", "space", "software"),
     _local("show-passed-checks", "o", "software"),
     _local("next-release", "c", "software"),
     _local("toggle-pacemaker", "P", "software"),
     _local("build-here", "B", "software"),
-    BindableAction("edit-source", "e", ("software",), is_named_only=True),
+    _local("edit-source", "e", "software"),
     _local("toggle-link", "space", "network"),
     _local("add-network", "a", "network"),
-    BindableAction("show-name-warnings", "o", ("network",), is_named_only=True),
+    _local("show-name-warnings", "o", "network"),
     _local("probe", "p", "network"),
     _local("edit-config", "e", "configuration"),
     _local("save-config", "ctrl+s", "configuration"),
     _local("diff-config", "D", "configuration"),
     _local("regenerate-config", "W", "configuration"),
     _local("next-finding", "f8", "configuration"),
-    BindableAction("external-editor", "ctrl+o", ("configuration",), is_named_only=True),
-    _editor("editor-search", "ctrl+f", is_named_only=True),
-    _editor("editor-next-match", "f3", is_named_only=True),
-    _editor("editor-select-all", "ctrl+a", is_named_only=True),
-    _editor("editor-complete", "ctrl+n", is_named_only=True),
+    _local("external-editor", "ctrl+o", "configuration"),
+    _editor("editor-search", "ctrl+f"),
+    _editor("editor-next-match", "f3"),
+    _editor("editor-select-all", "ctrl+a"),
+    _editor("editor-complete", "ctrl+n"),
     _editor("editor-leave", "escape"),
     _editor("editor-fix", "f7"),
     _editor("editor-undo", "ctrl+z"),
     _editor("editor-redo", "ctrl+y"),
     _editor("editor-quit", "ctrl+q"),
-    _disruptive("roll-back", "b", "rollout"),
-    _disruptive("undo-rollout", "x", "rollout"),
-    _disruptive("forget-rollout", "F", "rollout"),
+    _local("roll-back", "b", "rollout"),
+    _local("undo-rollout", "x", "rollout"),
+    _local("forget-rollout", "F", "rollout"),
     _local("pull-config", "g", "rollout"),
     _local("keep-failed", "K", "rollout"),
     _local("choose-authkey", "c", "rollout"),
-    _action("add-devices", "a", "fencing"),
-    _action("edit-devices", "e", "fencing"),
-    _action("remove-devices", "x", "fencing"),
+    _local("add-devices", "a", "fencing"),
+    _local("edit-devices", "e", "fencing"),
+    _local("remove-devices", "x", "fencing"),
     _local("show-logs", "o", "ring"),
-    BindableAction("shell", "exclamation_mark", ("ring",), is_named_only=True),
+    _local("shell", "exclamation_mark", "ring"),
     _local("time-span", "c", "ring"),
     _local("earlier", "less_than_sign", "ring"),
     _local("later", "greater_than_sign", "ring"),
-    BindableAction("write-report", "E", ("ring",), former_key="w"),
-    BindableAction("fold", "space", ("ring",), is_named_only=True),
-    _action("service-check", "H"),
-    _action("trial-without-fencing", "Z", "ring", "fencing"),
-    _action("add-member", "a"),
-    _action("standby", "S"),
-    _action("maintenance", "M"),
-    _action("move", "m"),
-    _action("clean-up", "C"),
-    _action("clear-constraints", "x"),
-    _action("reboot", "O"),
-    _action("failover-test", "T", "ring", "fencing"),
-    _disruptive("restart", "R", "ring"),
-    _disruptive("stop", "s", "ring"),
-    _disruptive("start", "t", "ring"),
-    _disruptive("upgrade", "U", "ring"),
-    _disruptive("rotate-authkey", "A", "ring"),
-    _disruptive("toggle-qdevice", "v", "ring"),
+    _local("write-report", "E", "ring"),
+    _local("fold", "space", "ring"),
+    _local("service-check", "H", "ring"),
+    _local("trial-without-fencing", "Z", "ring", "fencing"),
+    _local("add-member", "a", "ring"),
+    _local("standby", "S", "ring"),
+    _local("maintenance", "M", "ring"),
+    _local("move", "m", "ring"),
+    _local("clean-up", "C", "ring"),
+    _local("clear-constraints", "x", "ring"),
+    _local("reboot", "O", "ring"),
+    _local("failover-test", "T", "ring", "fencing"),
+    _local("restart", "R", "ring"),
+    _local("stop", "s", "ring"),
+    _local("start", "t", "ring"),
+    _local("upgrade", "U", "ring"),
+    _local("rotate-authkey", "A", "ring"),
+    _local("toggle-qdevice", "v", "ring"),
 )
 ACTIONS = {action.name: action for action in _ALL}

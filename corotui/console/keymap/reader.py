@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction
-from corotui.console.keymap.entries import NEW_KEYS, TABLES, TOP_LEVEL, KeymapEntry, Reading, interpret
+from corotui.console.keymap.actions import ACTIONS, SCREENS, BindableAction
+from corotui.console.keymap.entries import TABLES, TOP_LEVEL, KeymapEntry, Reading, interpret
 from corotui.console.keys import NO_KEY, Keymap, KeyNotice, NoticeKind, parse_key
 from corotui.directory.files import read_toml
 from corotui.errors import CorotuiError, FileError
@@ -27,7 +27,7 @@ def read_keymap(file: Path) -> Keymap:
     except CorotuiError as error:
         text = f"{str(error).rstrip('.')}. The default keys are used."
         return Keymap(notices=(KeyNotice(NoticeKind.INVALID_FILE, text),))
-    readings = interpret(entries)
+    readings = [interpret(entry) for entry in entries]
     notices = [reading.notice for reading in readings if reading.notice is not None]
     screen_keys = {}
     global_keys = {}
@@ -113,22 +113,8 @@ class _Assignment:
             is_local = self._screen in action.screens
             if other.is_editor_only and not is_local:
                 continue  # Global keys do not work while the editor has the focus.
-            if self._keeps_default_key(other, entry):
-                self.keys[action] = action.key if is_local else NO_KEY
-                self._report(f"{entry} has no effect because that key runs {other.name}. Choose another key.")
-                return
             self.keys[other] = NO_KEY
             self._report(f'{entry} leaves {other.name} without a key. Add {other.name} = "KEY" or "{NO_KEY}".')
-
-    def _keeps_default_key(self, action: BindableAction, entry: KeymapEntry) -> bool:
-        """True if `action` keeps its default key although a top-level entry of keys.toml assigns that key elsewhere.
-
-        A step's own keys took precedence over such entries in releases without action names, and they still do.
-        """
-        if entry.table != TOP_LEVEL or entry.is_named or self._screen == CLUSTER_LIST:
-            return False
-        is_old_key = action.key in action.file_keys and action.key not in NEW_KEYS.get(self._screen, ())
-        return self._screen in action.screens and is_old_key
 
     def _report(self, text: str) -> None:
         notice = KeyNotice(NoticeKind.CONFLICT, text)

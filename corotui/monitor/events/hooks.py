@@ -1,14 +1,16 @@
 """Hooks: local commands and webhooks that are called for cluster events.
 
-`read_hooks` reads the hooks file. `hooked` calls the hooks in the background, so they never delay monitoring.
+`read_hooks` reads the hooks file, and refuses a filter that cannot match, because its hook would fail silently.
+`hooked` calls the hooks in the background, so they never delay monitoring.
 """
 
 import asyncio
+import json
 import os
 import signal
 import stat
 import urllib.request
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
@@ -20,13 +22,22 @@ from urllib.parse import urlsplit
 from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import excerpt, format_clock
+from corotui.cluster.phrasing import excerpt, format_clock, format_list
 from corotui.cluster.text import outgoing_json
 from corotui.directory.files import read_toml
 from corotui.errors import FileError, WorkError
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events.kinds import HISTORY_ONLY, EventKind
 from corotui.monitor.events.masking import masked_events
+from corotui.monitor.events.sentences import (
+    Names,
+    Sentence,
+    current_sentences,
+    example_text,
+    intended_names,
+    matching,
+    retired_sentences,
+)
 from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
 
@@ -35,10 +46,12 @@ _ON_REQUEST: Final = {
     EventKind.CHECK_FAILED: "check",
     EventKind.CHECK_RESTORED: "check",
 }
-"""The kinds that are newer than 0.4.0, each with the part of its text by which a pattern can name it.
+"""The kinds that a hook must name, each with the part of its text by which a pattern can name it.
 
-A hook gets them only if it names them. Otherwise an upgrade would page people for events that they have not chosen.
+Otherwise a hook without filters would page people for events that they have not chosen.
 """
+_MAX_PATTERN = 1000  # characters
+_MAX_EXAMPLES = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,25 +79,31 @@ class Hook:
         return self.command[0] if self.command else urlsplit(self.url).hostname or "webhook"
 
     def matches(self, event: RingEvent) -> bool:
-        """True if the event passes all of the hook's filters.
-
-        A pattern may match the current wording of the event or the wording of earlier releases.
-        """
+        """True if the event passes all of the hook's filters."""
         if event.severity.rank > self.severity.rank:
             return False
-        if self.kinds and event.kinds.isdisjoint(self.kinds):
-            return False
-        patterns = self.events
-        if event.kind in _ON_REQUEST and not self.kinds:
-            patterns = tuple(pattern for pattern in patterns if _ON_REQUEST[event.kind] in pattern)
-        sentences = (event.released.text, event.text)
-        return any(fnmatchcase(sentence, pattern) for sentence in sentences for pattern in patterns)
+        for pattern in self.events:
+            if self.offers(pattern, event.kind, event.kinds) and fnmatchcase(event.text, pattern):
+                return True
+        return False
+
+    def offers(self, pattern: str, kind: EventKind, all_kinds: frozenset[EventKind]) -> bool:
+        """True if events of this kind are compared with the pattern. `all_kinds` includes their change of quorum."""
+        if self.kinds:
+            return not all_kinds.isdisjoint(self.kinds)
+        return kind not in _ON_REQUEST or _ON_REQUEST[kind] in pattern
+
+    def reach(self, pattern: str, sentences: Iterable[Sentence], names: Names) -> list[Sentence]:
+        """Return the sentences for which this pattern of the hook can call it."""
+        offered = [sentence for sentence in sentences if self.offers(pattern, sentence.kind, sentence.kinds)]
+        return matching(pattern, offered, names)
 
 
-def read_hooks(path: Path) -> tuple[Hook, ...]:
-    """Return the hooks defined in a file. Other users must not be able to write the file, as it contains commands.
+def read_hooks(path: Path, nodes: Collection[str], report: EventSink) -> tuple[Hook, ...]:
+    """Return the hooks in a file, for a cluster with these nodes. Report the patterns that may miss events.
 
-    Raises FileError if the file is unreadable or invalid, and UntrustedFileError if other users can write to it.
+    Other users must not be able to write the file, as it contains commands. Raises FileError if the file is unreadable
+    or invalid, and UntrustedFileError if other users can write to it.
     """
     with suppress(OSError):  # `read_toml` reports a path that cannot be accessed
         if not stat.S_ISREG(path.stat().st_mode):
@@ -96,7 +115,97 @@ def read_hooks(path: Path) -> tuple[Hook, ...]:
     is_tables = isinstance(tables, list) and all(isinstance(table, dict) for table in tables)
     if set(document) != {"hook"} or not is_tables:
         raise FileError(str(path), "A hooks file must contain only [[hook]] tables.")
-    return tuple(_hook(table, str(path), f"hook {number}") for number, table in enumerate(document["hook"], 1))
+    hooks = []
+    for number, table in enumerate(document["hook"], 1):
+        where = f"hook {number}"
+        hook = _hook(table, str(path), where)
+        for pattern in hook.events:
+            if fault := _pattern_fault(hook, pattern, nodes):
+                raise FileError(str(path), fault, key=f"{where}: events")
+        if fault := _kinds_fault(hook):
+            raise FileError(str(path), fault, key=f"{where}: kinds")
+        for warning in _pattern_warnings(hook, nodes):
+            report(Note(text=f"{path}: {where}: {warning}", is_warning=True))
+        hooks.append(hook)
+    return tuple(hooks)
+
+
+def _pattern_fault(hook: Hook, pattern: str, nodes: Collection[str]) -> str:
+    """Return why the pattern cannot call the hook, and what to write instead; or "" if it can."""
+    shown = f'The pattern "{excerpt(pattern, 60)}"'
+    current = current_sentences()
+    intended = intended_names(pattern, nodes)
+    if hook.reach(pattern, current, intended):
+        return ""
+    # "* vanished*" could still match a node called "vanished", but it was written for the retired sentence.
+    retired = hook.reach(pattern, retired_sentences(), intended)
+    if not retired:
+        # Nodes can be added, Pacemaker Remote nodes are not in cluster.toml, and a diagnosis can have any text.
+        if hook.reach(pattern, current, Names()):
+            return ""
+        retired = hook.reach(pattern, retired_sentences(), Names())
+    if retired:
+        kinds = _kinds_of(retired)
+        return (
+            f"{shown} matches only a text that events no longer have. Use {_kinds_setting(kinds)} instead, or a "
+            f"pattern for {_examples(kinds)}."
+        )
+    if unselected := matching(pattern, current, intended):
+        kinds = _kinds_of(unselected)
+        return f"{shown} matches only kinds of events that this hook does not get. Use {_kinds_setting(kinds)}."
+    examples = {example_text(sentence.kind): sentence.kind for sentence in current}
+    (closest,) = get_close_matches(pattern, examples, n=1, cutoff=0)
+    return (
+        f'{shown} cannot match the whole text of any event. The most similar text is "{closest}". Correct the '
+        f"pattern, or use {_kinds_setting([examples[closest]])} instead."
+    )
+
+
+def _kinds_fault(hook: Hook) -> str:
+    """Return which of the hook's kinds none of its patterns can match, or ""."""
+    unmatched = set(hook.kinds)
+    for pattern in hook.events:
+        for sentence in hook.reach(pattern, current_sentences(), Names()):
+            unmatched -= sentence.kinds
+    if not unmatched:
+        return ""
+    kind = min(unmatched)
+    return (
+        f'No pattern in `events` can match an event of the kind "{kind}", and an event must match both keys. Add a '
+        f"pattern for {_examples([kind])}, or remove the kind."
+    )
+
+
+def _pattern_warnings(hook: Hook, nodes: Collection[str]) -> Iterator[str]:
+    """Yield a sentence for each way in which patterns that can match may still miss the intended events."""
+    matched = set()
+    retired = []
+    for pattern in hook.events:
+        intended = intended_names(pattern, nodes)
+        matched |= {sentence.kinds for sentence in hook.reach(pattern, current_sentences(), intended)}
+        retired += hook.reach(pattern, retired_sentences(), intended)
+        if not hook.reach(pattern, current_sentences(), Names(nodes)):  # such as "* joned"
+            yield f'The pattern "{excerpt(pattern, 60)}" matches only events of a node that is not in cluster.toml.'
+    if lost := _kinds_of([sentence for sentence in retired if sentence.kinds not in matched]):
+        yield (
+            f"The patterns do not match {format_list(lost)}, whose text is now like {_examples(lost)}. Add a pattern "
+            "for these events, or list the events that you want in `kinds`."
+        )
+
+
+def _kinds_of(sentences: Sequence[Sentence]) -> list[EventKind]:
+    """Return few kinds that select all of the sentences."""
+    kinds = {sentence.kind for sentence in sentences if sentence.quorum is None}
+    combined = {sentence.kind for sentence in sentences if kinds.isdisjoint(sentence.kinds)}
+    return sorted(kinds | combined)
+
+
+def _kinds_setting(kinds: Sequence[EventKind]) -> str:
+    return f"`kinds = {json.dumps(kinds)}`"
+
+
+def _examples(kinds: Sequence[EventKind]) -> str:
+    return format_list([f'"{example_text(kind)}"' for kind in kinds], most=_MAX_EXAMPLES)
 
 
 def _is_http_url(value: object) -> bool:
@@ -111,6 +220,12 @@ def _is_string_list(value: object) -> bool:
     return isinstance(value, list) and all(isinstance(item, str) for item in value)
 
 
+def _is_pattern_list(value: object) -> bool:
+    if not isinstance(value, list) or not value:
+        return False
+    return all(isinstance(item, str) and len(item) <= _MAX_PATTERN for item in value)
+
+
 def _is_duration(value: object) -> bool:
     return isinstance(value, int | float) and 0 <= value <= 86400
 
@@ -118,7 +233,7 @@ def _is_duration(value: object) -> bool:
 _KEYS: Mapping[str, tuple[Callable[[object], bool], str]] = {
     "command": (_is_string_list, "a list of strings"),
     "url": (_is_http_url, "a URL that starts with https:// or http://"),
-    "events": (_is_string_list, "a list of strings"),
+    "events": (_is_pattern_list, f"a list of one or more patterns, each of at most {_MAX_PATTERN:,} characters"),
     "kinds": (lambda value: _is_string_list(value) and bool(value), "a list of one or more event kinds"),
     "severity": (lambda value: value in ("info", "warning", "error"), "info, warning or error"),
     "wait": (_is_duration, "a number of seconds from 0 to 86400"),

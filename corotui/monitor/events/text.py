@@ -1,4 +1,4 @@
-"""Human-readable event descriptions. This wording may change; the frozen wording is in released_text.py."""
+"""Human-readable event descriptions. Hook patterns match them, so a new placeholder needs a row in sentences.py."""
 
 from collections.abc import Mapping, Sequence
 
@@ -23,7 +23,7 @@ from corotui.monitor.events.kinds import (
 )
 
 _MAX_CHANGES = 5  # changed settings that a reload lists
-_TEXTS: Mapping[EventKind, str] = {
+TEXTS: Mapping[EventKind, str] = {
     EventKind.NODE_JOINED: "{nodes} joined",
     EventKind.NODE_LEFT: "{nodes} left",
     EventKind.NODE_LOST: "{nodes} {were} lost",
@@ -87,7 +87,7 @@ _DETAILS: Mapping[EventKind, str] = {
     EventKind.LINK_FLAPPING: "down again",
     EventKind.RESOURCE_STOPPED: "not running on any node",
 }
-_CAUSES: Mapping[EventCause, str] = {
+CAUSES: Mapping[EventCause, str] = {
     EventCause.COROSYNC_EXITED: "corosync exited unexpectedly",
     EventCause.NO_LEAVE_MESSAGE: "no leave message",
     EventCause.FLAPPING: "after flapping",
@@ -115,7 +115,7 @@ _SOURCES: Mapping[EventSource, str] = {
 def current_wording(kind: EventKind, node: str | None, fields: EventFields, source: EventSource) -> Wording:
     """Return the human-readable summary and detail of an event."""
     seconds = fields.seconds or 0.0
-    text = _TEXTS[kind].format(
+    text = TEXTS[kind].format(
         node=node or "the whole cluster",
         nodes=_names(fields.nodes),
         were="was" if len(fields.nodes) == 1 else "were",
@@ -130,7 +130,7 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
     if fields.result in _RESULTS:
         text = f"{text}, {_RESULTS[fields.result]}"
     if fields.quorum is not None and fields.quorum.kind is not kind:
-        text = f"{text}, {_TEXTS[fields.quorum.kind]}"
+        text = f"{text}, {TEXTS[fields.quorum.kind]}"
     details = (_detail(kind, fields), _membership(fields), _SOURCES[source])
     return Wording(text, ", ".join(filter(None, details)))
 
@@ -138,7 +138,7 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
 def _fencing_method(fields: EventFields) -> str:
     """Return a phrase such as " (reboot) by node1"."""
     if fields.cause is not None:
-        return f" ({_CAUSES[fields.cause]})"
+        return f" ({CAUSES[fields.cause]})"
     action = f" ({fields.action})" if fields.action else ""
     return f"{action} by {fields.fenced_by}" if fields.fenced_by else action
 
@@ -192,7 +192,7 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
     if fields.value is not None:
         return f"{_measurement(kind, fields.value)}, usually {_measurement(kind, fields.usual or 0)}"
     if fields.cause is not None:
-        return _CAUSES[fields.cause]
+        return CAUSES[fields.cause]
     if fields.operator:
         return f"by {fields.operator}"
     return fields.error or _DETAILS.get(kind, "")

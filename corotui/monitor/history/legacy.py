@@ -1,7 +1,6 @@
 """Derive typed fields from data that earlier releases stored only as sentences.
 
-This is the only module that parses corotui's own text. It reads the frozen sentences of released_text.py, and runs only
-when stored data is loaded.
+This is the only module that parses corotui's own text. It runs only when stored data is loaded.
 """
 
 import re
@@ -9,10 +8,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from string import Formatter
+from typing import Final
 
 from corotui.cluster.finding import Severity
 from corotui.monitor.events.kinds import (
-    HISTORY_ONLY,
+    EventCause,
     EventFields,
     EventKind,
     EventSource,
@@ -20,15 +20,66 @@ from corotui.monitor.events.kinds import (
     QuorumChange,
     Wording,
 )
-from corotui.monitor.events.released_text import (
-    RELEASED_CAUSES,
-    RELEASED_CLUSTER_TEXTS,
-    RELEASED_SOURCES,
-    RELEASED_TEXTS,
-)
 from corotui.monitor.model import ErrorReason, NodeView, RingEvent
 from corotui.patterns import regex
 
+STORED_TEXTS: Final[Mapping[EventKind, str]] = {
+    EventKind.NODE_JOINED: "{nodes} joined",
+    EventKind.NODE_LEFT: "{nodes} left",
+    EventKind.NODE_LOST: "{nodes} vanished",
+    EventKind.CLUSTER_SPLIT: "the ring split",
+    EventKind.CLUSTER_MERGED: "the ring merged",
+    EventKind.MEMBERSHIP_REFORMED: "the ring formed again",
+    EventKind.QUORUM_LOST: "quorum lost",
+    EventKind.QUORUM_REGAINED: "quorum regained",
+    EventKind.QUORUM_UNKNOWN: "quorum unknown",
+    EventKind.QUORUM_CONFIRMED: "quorum seen again",
+    EventKind.NODE_UNREACHABLE: "{node} cannot be reached",
+    EventKind.NODE_REACHABLE: "{node} answers",
+    EventKind.COROSYNC_HUNG: "corosync hangs on {node}",
+    EventKind.COROSYNC_RESPONDING: "corosync answers again on {node}",
+    EventKind.COROSYNC_STOPPED: "corosync stopped on {node}",
+    EventKind.COROSYNC_STARTED: "corosync runs on {node}",
+    EventKind.COROSYNC_PAUSED: "{node} was paused for {duration}",
+    EventKind.CLOCK_CHANGED: "{node}'s clock was set {direction} by {duration}",
+    EventKind.TOKEN_LATE: "the token was nearly lost",
+    EventKind.CONFIG_RELOADED: "configuration reloaded",
+    EventKind.QDEVICE_VOTE_LOST: "the quorum device does not vote",
+    EventKind.QDEVICE_VOTE_RESTORED: "the quorum device votes again",
+    EventKind.LINK_DOWN: "link {link} {ends} is down",
+    EventKind.LINK_UP: "link {link} {ends} is up",
+    EventKind.LINK_FLAPPING: "link {link} {ends} flaps",
+    EventKind.LINK_STABLE: "link {link} {ends} is steady again",
+    EventKind.LATENCY_HIGH: "link {link} {ends} is slow",
+    EventKind.LATENCY_NORMAL: "link {link} {ends} is as fast as usual",
+    EventKind.PACKET_LOSS_HIGH: "link {link} {ends} loses packets",
+    EventKind.PACKET_LOSS_NORMAL: "link {link} {ends} loses no more than usual",
+    EventKind.RETRANSMITS_HIGH: "nodes send many messages again",
+    EventKind.RETRANSMITS_NORMAL: "few messages are sent again",
+    EventKind.RESOURCE_STARTED: "{resource} runs on {node}",
+    EventKind.RESOURCE_STOPPED: "{resource} stopped",
+    EventKind.RESOURCE_MOVED: "{resource} moved to {node}",
+    EventKind.STANDBY_STARTED: "{node} entered standby",
+    EventKind.STANDBY_ENDED: "{node} left standby",
+    EventKind.MAINTENANCE_STARTED: "{node} entered maintenance",
+    EventKind.MAINTENANCE_ENDED: "{node} left maintenance",
+}
+"""The sentence that releases up to 0.6.0 stored for each event kind. Never reword them."""
+STORED_CLUSTER_TEXTS: Final[Mapping[EventKind, str]] = {
+    EventKind.MAINTENANCE_STARTED: "maintenance-mode began",
+    EventKind.MAINTENANCE_ENDED: "maintenance-mode ended",
+}
+"""Overrides STORED_TEXTS for events that concern the whole cluster instead of one node."""
+_CAUSES: Final[Mapping[EventCause, str]] = {
+    EventCause.COROSYNC_EXITED: "corosync died there",
+    EventCause.NO_LEAVE_MESSAGE: "no leave message",
+    EventCause.FLAPPING: "it flapped before",
+    EventCause.DISABLED: "somebody switched it off",
+}
+_SOURCES: Final[Mapping[EventSource, str]] = {
+    EventSource.JOURNAL: "from the nodes' journals",
+    EventSource.INFERRED: "while nobody looked",
+}
 _PLACEHOLDERS = {
     "node": r"\S+",
     "nodes": r"\S+(?: \S+)*?",
@@ -68,11 +119,11 @@ def legacy_event(
     The event keeps the stored wording. Only the fields that identify the event are set; durations and measurements are
     not. A sentence that is not recognized has the kind UNKNOWN.
     """
-    sources = (source for source, mark in RELEASED_SOURCES.items() if detail.endswith(mark))
+    sources = (source for source, mark in _SOURCES.items() if detail.endswith(mark))
     kind, fields = _parse(text)
     if membership := _MEMBERSHIP.search(detail):
         fields = replace(fields, member_count=int(membership[1]), quorate=not membership[2])
-    causes = (cause for cause, words in RELEASED_CAUSES.items() if detail.startswith(words))
+    causes = (cause for cause, words in _CAUSES.items() if detail.startswith(words))
     fields = replace(fields, cause=next(causes, None))
     if kind is EventKind.CLUSTER_SPLIT:
         separated = _MEMBERSHIP.split(detail)[0].partition(" without ")[2]
@@ -85,7 +136,7 @@ def legacy_event(
 def _parse(text: str) -> tuple[EventKind, EventFields]:
     quorum = None
     for change in QuorumChange:
-        words = RELEASED_TEXTS[change.kind]
+        words = STORED_TEXTS[change.kind]
         if text == words:
             return change.kind, EventFields(quorum=change)
         if text.endswith(f", {words}"):
@@ -99,8 +150,8 @@ def _parse(text: str) -> tuple[EventKind, EventFields]:
 
 @cache
 def _patterns() -> tuple[tuple[EventKind, re.Pattern[str]], ...]:
-    templates = (*RELEASED_CLUSTER_TEXTS.items(), *RELEASED_TEXTS.items())
-    return tuple((kind, re.compile("".join(_parts(text)))) for kind, text in templates if kind not in HISTORY_ONLY)
+    templates = (*STORED_CLUSTER_TEXTS.items(), *STORED_TEXTS.items())
+    return tuple((kind, re.compile("".join(_parts(text)))) for kind, text in templates)
 
 
 def _parts(template: str) -> Iterator[str]:

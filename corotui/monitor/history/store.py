@@ -178,7 +178,7 @@ def unrecorded(events: Iterable[RingEvent], recorded: Iterable[RingEvent]) -> li
 def _is_same_event(event: RingEvent, other: RingEvent) -> bool:
     def subject(of: RingEvent) -> object:
         if of.kind is EventKind.UNKNOWN:
-            return of.released
+            return of.wording
         return of.kinds, of.fields.nodes or (of.node,), of.fields.link, of.fields.resource
 
     return abs(event.at - other.at) <= SAME_EVENT and subject(event) == subject(other)
@@ -396,8 +396,7 @@ def _row(event: RingEvent) -> tuple[object, ...]:
 
     An event that an earlier release stored as text cannot be rendered from its fields, so it is stored without a kind.
     """
-    released = event.released
-    common = (event.at, event.severity, event.node, released.text, released.detail)
+    common = (event.at, event.severity, event.node, event.text, event.detail)
     if event.stored_wording is not None:
         return (*common, None, None, None)
     return (*common, event.kind, event.fields_json(), event.source)

@@ -164,7 +164,7 @@ def _without_successor(state: Pacemaker, found: Sequence[Finding]) -> list[Findi
 
 
 def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Finding]:
-    """A resource that has failed keeps its released code, even if its node is fenced or if it runs twice."""
+    """A resource that has failed gets `resource-failed`, even if its node is fenced or if it runs twice."""
     failed = [item for item in view.state.needed_resources if item.failed_on and not view.is_lost_connection(item)]
     if not failed or any(finding.code == FAILED for finding in found):
         return []

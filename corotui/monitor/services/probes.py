@@ -1,7 +1,6 @@
 """Tries each started service with its probe from cluster.toml.
 
-This machine may be the only one that cannot reach a service. So a failure counts only if nodes confirm it, unless
-`probe_health` says otherwise.
+This machine may be the only one that cannot reach a service. So a failure counts only if nodes confirm it.
 """
 
 import asyncio
@@ -11,7 +10,7 @@ from dataclasses import replace
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
-from corotui.cluster.model import ClientProbe, ProbeHealth, ServiceChecks
+from corotui.cluster.model import ClientProbe, ServiceChecks
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.reading import Unread
 from corotui.cluster.subject import Part, Subject
@@ -30,9 +29,7 @@ _PAUSE = 0.5  # seconds before the second attempt
 _INTERVAL = 15.0  # seconds between two rounds of the monitor
 _MYSQL_PORT = 3306
 _MYSQL_AGENT = regex(r"(?i)mysql|mariadb|galera")
-_NOT_COUNTED = (
-    'This does not count as an outage. To count it, set `probe_health = "always"` for the service in cluster.toml.'
-)
+_NOT_COUNTED = "This does not count as an outage, because the fault may be between this machine and the service."
 _ADVICE = (
     "Try the service from its node, and from another client. If it works there, check the route and the firewalls "
     "between this machine and the service, and the probe in cluster.toml."
@@ -50,13 +47,11 @@ async def try_services(
     attempts = {}
     for service in services:
         probe = client_probe.configured_probe([service])
-        if probe is None or service.name not in started or service.probe_health is ProbeHealth.NEVER:
+        if probe is None or service.name not in started or not service.is_probe_monitored:
             continue
         if probe.command and service.name not in runs_commands_of:
             continue
-        if service.probe_health is ProbeHealth.ALWAYS:
-            attempts[service.name] = _attempt(probe)
-        elif not _could_block_this_machine(ring, service.name, probe):
+        if not _could_block_this_machine(ring, service.name, probe):
             attempts[service.name] = _confirmed_attempt(probe, _witnesses(ring, started[service.name]), shell)
     return dict(zip(attempts, await asyncio.gather(*attempts.values()), strict=True))
 

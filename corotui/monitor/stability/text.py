@@ -261,7 +261,7 @@ def describe_missed(stability: Stability, period: Period) -> list[str]:
     return sentences
 
 
-def loss_events(disturbances: Sequence[Disturbance]) -> list[RingEvent]:
+def _loss_events(disturbances: Sequence[Disturbance]) -> list[RingEvent]:
     """Return an event for each token loss, and for each outage of all nodes, which monitoring cannot see."""
     events = []
     for item in disturbances:
@@ -283,7 +283,7 @@ def loss_events(disturbances: Sequence[Disturbance]) -> list[RingEvent]:
 
 def with_losses(events: Sequence[RingEvent], disturbances: Sequence[Disturbance]) -> list[RingEvent]:
     """Return the events with each token loss, in place of the re-formed membership that says less about it."""
-    losses = loss_events(disturbances)
+    losses = _loss_events(disturbances)
 
     def is_replaced(event: RingEvent) -> bool:
         if event.kind is not EventKind.MEMBERSHIP_REFORMED:

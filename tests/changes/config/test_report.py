@@ -46,7 +46,6 @@ def test_plan_predicts_effect_on_quorum(target: bytes, expected: tuple[object, .
     assert quorum(result) == expected
     document = result.to_json()
     assert document["impact"]["quorum"]["effect"] == expected[0]
-    assert bool(document["price"]) is bool(document["way_back"]) is (target != CONF)
 
 
 def test_simultaneous_restart_predicts_outage() -> None:

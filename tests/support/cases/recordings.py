@@ -47,10 +47,6 @@ class RecordedCase:
     def write_directory(self, folder: Path) -> None:
         for name, content in self.files.items():
             (folder / name).write_text(content)
-        # The recordings of 0.5.0 have no check of the port from a node. The service is the last table of the file.
-        cluster = self.files["cluster.toml"]
-        if "\nprobe = " in cluster and "probe_health" not in cluster:
-            (folder / "cluster.toml").write_text(f'{cluster}probe_health = "always"\n')
 
     def replay(self, command: str, *options: str | Path, conversation: Conversation | None = None) -> Answer:
         with TemporaryDirectory(prefix="corotui-tests-case-") as folder:

@@ -125,7 +125,7 @@ def _build(practice: PracticeCluster, scenario: Scenario) -> str:
         address = f"{practice.nodes[0].host.rpartition('.')[0]}.180"
         inside(practice, "node1", _REPLACE_RESOURCES, stdin=_WEB.format(address=address))
         with (practice.directory / "cluster.toml").open("a") as file:
-            file.write(f'\n[[service]]\nname = "web"\nprobe = "{address}:80"\nprobe_health = "always"\n')
+            file.write(f'\n[[service]]\nname = "web"\nprobe = "{address}:80"\n')
     on_all(practice, _FORGET)
     return address
 

@@ -1,4 +1,4 @@
-"""Record the long flags of each command of a release, including the hidden ones, because all can be abbreviated.
+"""Record the long flags of each command of a release, including the hidden ones.
 
 cd RELEASE_TREE; PYTHONPATH=. python -P CHECKOUT/tests/support/recorders/flags.py CHECKOUT/tests/released/VERSION
 """

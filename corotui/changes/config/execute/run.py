@@ -147,7 +147,6 @@ class RolloutRun(JournaledRun):
             "generation": self.generation,
             "new_generation": self.new_generation,
             "file_id": self.file_id,
-            "overrides": [],  # without this key, corotui 0.3.0 would assume some flags
             "operator": self.lock.holder.operator,
         }
 
