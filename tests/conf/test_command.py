@@ -174,9 +174,6 @@ def test_convert_with_invalid_name_argument_is_a_usage_error(name: str, release:
     assert not output.out
 
 
-def test_format_command_ignores_the_corosync_version_flag_of_the_first_build(file: Path, run: Conf) -> None:
-
-
 def test_convert_exits_1_if_corosync_3_rejects_the_result(file: Path, run: Conf) -> None:
     file.write_bytes(generate_conf(ClusterSpec("db", SINGLE_NODE, Version(2, 4, 6))) + b"a word\n")
     assert "refused  a word - " in run("convert", file, exit_code=1).err

@@ -413,11 +413,7 @@ def test_filling_a_gap_replaces_inferred_events_with_journal_events(directory: D
         return HistoryEntry(Watched(at, at + 1, at + 1), (make_sample(ring, EXPECTED, at),), events)
 
     history.write(entry(HEALTHY, 500))
-    history.write(
-        entry(
-            after, 3000, legacy_event(3000, "node2 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.INFERRED]}")
-        )
-    )
+    history.write(entry(after, 3000, legacy_event(3000, "node2 left", detail="2 members, while nobody looked")))
     gap = Gap(501, 3000)
     logged = journals(KILLED + BACK, RESTARTED)
     assert _fill(directory, gap, HEALTHY, logged, EXPECTED)

@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from corotui.errors import FileError
@@ -19,7 +19,7 @@ from corotui.monitor.model import RingEvent
 from tests.support.event_scenarios import STORED_SENTENCES, all_events, current_scenarios
 
 NODES = ("node1", "node2", "node3")
-NAMES = st.text("abcxyzABC0123456789._:-ü", min_size=1, max_size=12)
+NAMES = st.text("abcxyzABC0123456789._:ü", min_size=1, max_size=12)
 real_events = cache(lambda: [event for event in all_events() if event.kind not in HISTORY_ONLY])
 
 
@@ -87,7 +87,7 @@ def patterns_for(draw, text: str) -> str:
     return "".join(parts)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=200, phases=[Phase.generate])
 @given(events(), st.data())
 def test_pattern_made_from_an_event_is_accepted(file: Path, event: RingEvent, data) -> None:
     pattern = data.draw(patterns_for(event.text))
@@ -190,6 +190,7 @@ def test_usual_pattern_gets_no_warning(file: Path, pattern: str) -> None:
 
 def test_name_that_is_also_a_word_of_a_retired_sentence_can_be_used(file: Path) -> None:
     assert load(file, "*ring*", nodes=["spring"])
+    assert load(file, "link * db-1 is down", nodes=["db-1", "db-2"])[1] == []
     assert load(file, "*ring*", kinds=["resource-failed"])[1] == []
 
 

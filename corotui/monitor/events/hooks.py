@@ -37,6 +37,7 @@ from corotui.monitor.events.sentences import (
     intended_names,
     matching,
     retired_sentences,
+    retired_words,
 )
 from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
@@ -137,13 +138,13 @@ def _pattern_fault(hook: Hook, pattern: str, nodes: Collection[str]) -> str:
     intended = intended_names(pattern, nodes)
     if hook.reach(pattern, current, intended):
         return ""
-    # "* vanished*" could still match a node called "vanished", but it was written for the retired sentence.
     retired = hook.reach(pattern, retired_sentences(), intended)
-    if not retired:
-        # Nodes can be added, Pacemaker Remote nodes are not in cluster.toml, and a diagnosis can have any text.
-        if hook.reach(pattern, current, Names()):
-            return ""
-        retired = hook.reach(pattern, retired_sentences(), Names())
+    # "* vanished*" could still match a node called "vanished", but it was written for the retired sentence.
+    is_outdated = bool(retired and retired_words(pattern, nodes))
+    # Nodes can be added, Pacemaker Remote nodes are not in cluster.toml, and a diagnosis can have any text.
+    if not is_outdated and hook.reach(pattern, current, Names()):
+        return ""
+    retired = retired or hook.reach(pattern, retired_sentences(), Names())
     if retired:
         kinds = _kinds_of(retired)
         return (

@@ -6,8 +6,9 @@ is in the last set. So the answer covers every possible name, and needs no examp
 """
 
 import string
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
+from functools import cache, cached_property, partial
 
 from corotui.classes import dataclass
 from corotui.monitor.events.kinds import (
@@ -54,6 +55,7 @@ _RETIRED_PLACEHOLDERS: Mapping[str, Sequence[str]] = {
 _PART = regex(r"(?s)\*+|\[!?+\]?+[^\]]*\]|.")  # as fnmatch divides a pattern
 _WORD = regex(r"[^\s*?\[\],]+")
 _VISIBLE = string.ascii_letters + string.digits + string.punctuation
+_SHORTEST_WORD = 4
 _OTHER_RESOURCE = "\0"  # a name that only wildcards match
 
 
@@ -82,12 +84,14 @@ class Names:
     resources: Collection[str] | None = None
 
 
-def current_sentences() -> list[Sentence]:
+@cache
+def current_sentences() -> Sequence[Sentence]:
     """Return the sentences of all events that hooks can get."""
     return _sentences(TEXTS, is_retired=False)
 
 
-def retired_sentences() -> list[Sentence]:
+@cache
+def retired_sentences() -> Sequence[Sentence]:
     """Return the sentences that patterns matched up to 0.6.0, in addition to the current ones."""
     return _sentences(STORED_TEXTS, is_retired=True) + _sentences(STORED_CLUSTER_TEXTS, is_retired=True)
 
@@ -123,98 +127,109 @@ def intended_names(pattern: str, nodes: Collection[str]) -> Names:
 
     A resource can have any name, even "vanished". But a word of a retired sentence is meant as part of that sentence.
     """
-    only_nodes = Names(nodes, [_OTHER_RESOURCE])
-    retired = retired_sentences()
-    resources = [word for word in set(_WORD.findall(pattern)) if not matching(f"*{word}*", retired, only_nodes)]
+    resources = set(_WORD.findall(pattern)) - retired_words(pattern, nodes)
     return Names(nodes, [*resources, _OTHER_RESOURCE])
 
 
+def retired_words(pattern: str, nodes: Collection[str]) -> set[str]:
+    """Return the words of the pattern that occur in a retired sentence. Shorter words are as likely part of a name."""
+    only_nodes = Names(nodes, [_OTHER_RESOURCE])
+    words = {word for word in _WORD.findall(pattern) if len(word) >= _SHORTEST_WORD}
+    return {word for word in words if matching(f"*{word}*", retired_sentences(), only_nodes)}
+
+
 class _Matcher:
-    """Follows a pattern through templates. A position is the index of the pattern's next part."""
+    """Follows a pattern through templates. In a set of positions, bit N means that N parts of the pattern are used."""
 
     def __init__(self, pattern: str, names: Names) -> None:
         self._parts = ["*" if part[0] == "*" else part for part in _PART.findall(pattern)]
         self._names = names
+        self._end = 1 << len(self._parts)
+        self._stars = self._positions_before(lambda part: part == "*")
+        self._accepting: dict[str, int] = {}
 
     def can_match(self, sentence: Sentence) -> bool:
         placeholders = _RETIRED_PLACEHOLDERS if sentence.is_retired else _PLACEHOLDERS
-        reached = self._after_template(self._past_stars({0}), sentence.template, placeholders)
-        return len(self._parts) in reached
+        return bool(self._after_template(self._past_stars(1), sentence.template, placeholders) & self._end)
 
-    def _after_template(self, positions: set[int], template: str, known: Mapping[str, Sequence[str]]) -> set[int]:
+    def _after_template(self, positions: int, template: str, known: Mapping[str, Sequence[str]]) -> int:
         for literal, placeholder, _, _ in string.Formatter().parse(template):
             positions = self._after_literal(positions, literal)
             if placeholder and positions:
                 positions = self._after_placeholder(positions, placeholder, known)
         return positions
 
-    def _after_placeholder(self, positions: set[int], name: str, known: Mapping[str, Sequence[str]]) -> set[int]:
+    def _after_placeholder(self, positions: int, name: str, known: Mapping[str, Sequence[str]]) -> int:
         match name:
             case "name":
                 return self._after_name(positions, self._names.nodes)
             case "more_names":
                 return self._after_more_names(positions)
-            case "resource":
+            case "title" if self._names.resources is None:
+                return self._after_run(positions, self._end - 1)  # it quotes other programs, so it can be any text
+            case "resource" | "word" | "title":
                 return self._after_name(positions, self._names.resources)
-            case "word" | "title" if self._names.resources is not None:
-                return self._after_name(positions, self._names.resources)
-            case "word":
-                return self._after_name(positions, None)
-            case "title":  # it quotes findings and other programs, so it completes any pattern
-                return set(range(min(positions), len(self._parts) + 1))
             case "number":
-                return self._after_run(positions, f"{string.digits}.", is_name=False)
-        reached: set[int] = set()
+                return self._after_run(positions, self._accepting_digits)
+        reached = 0
         for template in known[name]:
             reached |= self._after_template(positions, template, known)
         return reached
 
-    def _after_name(self, positions: set[int], names: Collection[str] | None) -> set[int]:
+    def _after_name(self, positions: int, names: Collection[str] | None) -> int:
         if names is None:
-            return self._after_run(positions, _VISIBLE, is_name=True)
-        reached: set[int] = set()
+            return self._after_run(positions, self._accepting_names)
+        reached = 0
         for name in names:
             reached |= self._after_literal(positions, name)
         return reached
 
-    def _after_more_names(self, positions: set[int]) -> set[int]:
+    def _after_more_names(self, positions: int) -> int:
         """Read ", NAME" any number of times."""
-        reached: set[int] = set()
+        reached = 0
         while positions:
             reached |= positions
-            positions = self._after_name(self._after_literal(positions, ", "), self._names.nodes) - reached
+            positions = self._after_name(self._after_literal(positions, ", "), self._names.nodes) & ~reached
         return reached
 
-    def _after_run(self, positions: set[int], characters: str, *, is_name: bool) -> set[int]:
-        """Read one or more of the characters. A name can also contain any other character, except a space."""
-        reached: set[int] = set()
+    def _after_run(self, positions: int, accepting: int) -> int:
+        """Read one or more characters, each of which the parts at `accepting` can match."""
+        reached = 0
         while positions:
-            following = set()
-            for position in positions - {len(self._parts)}:
-                part = self._parts[position]
-                candidates = part.replace(" ", "") + characters if is_name else characters
-                if part == "*":
-                    following.add(position)
-                elif any(fnmatchcase(character, part) for character in candidates):
-                    following.add(position + 1)
-            positions = self._past_stars(following) - reached
+            positions = self._after_character(positions, accepting) & ~reached
             reached |= positions
         return reached
 
-    def _after_literal(self, positions: set[int], text: str) -> set[int]:
+    def _after_literal(self, positions: int, text: str) -> int:
         for character in text:
             if not positions:
                 break
-            following = set()
-            for position in positions - {len(self._parts)}:
-                part = self._parts[position]
-                if part == "*":
-                    following.add(position)
-                elif fnmatchcase(character, part):
-                    following.add(position + 1)
-            positions = self._past_stars(following)
+            if character not in self._accepting:
+                self._accepting[character] = self._positions_before(partial(fnmatchcase, character))
+            positions = self._after_character(positions, self._accepting[character])
         return positions
 
-    def _past_stars(self, positions: set[int]) -> set[int]:
+    def _after_character(self, positions: int, accepting: int) -> int:
+        """A star keeps its position. Any other part that accepts the character is used up."""
+        advanced = (positions & accepting & ~self._stars) << 1
+        return self._past_stars(advanced | (positions & self._stars))
+
+    def _past_stars(self, positions: int) -> int:
         """Add the position after each star, because a star can match nothing."""
-        return positions | {position + 1 for position in positions if self._parts[position : position + 1] == ["*"]}
+        return positions | (positions & self._stars) << 1
+
+    @cached_property
+    def _accepting_digits(self) -> int:
+        return self._positions_before(lambda part: _accepts_any(part, f"{string.digits}."))
+
+    @cached_property
+    def _accepting_names(self) -> int:
+        """A name can contain any character except a space."""
+        return self._positions_before(lambda part: _accepts_any(part, part.replace(" ", "") + _VISIBLE))
+
+    def _positions_before(self, is_wanted: Callable[[str], bool]) -> int:
+        return sum(1 << index for index, part in enumerate(self._parts) if is_wanted(part))
+
+
+def _accepts_any(part: str, characters: str) -> bool:
+    return any(fnmatchcase(character, part) for character in characters)
