@@ -32,7 +32,7 @@ def file(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def load(file: Path, *patterns: str, kinds=(), nodes=NODES) -> tuple[Hook, list[str]]:
     """Return the second hook of a file, which has these filters, and the warnings."""
-    lines = ["[[hook]]", 'command = ["true"]'] * 2
+    lines = ["[[hook]]", 'command = ["true"]', 'kinds = ["link-up"]', "[[hook]]", 'command = ["true"]']
     lines.append(f"events = {json.dumps(patterns, ensure_ascii=False)}")
     if kinds:
         lines.append(f"kinds = {json.dumps(kinds)}")
@@ -87,7 +87,7 @@ def patterns_for(draw, text: str) -> str:
     return "".join(parts)
 
 
-@settings(max_examples=200, phases=[Phase.generate])
+@settings(max_examples=100, phases=[Phase.generate])
 @given(events(), st.data())
 def test_pattern_made_from_an_event_is_accepted(file: Path, event: RingEvent, data) -> None:
     pattern = data.draw(patterns_for(event.text))

@@ -164,6 +164,8 @@ def _pattern_fault(hook: Hook, pattern: str, nodes: Collection[str]) -> str:
 
 def _kinds_fault(hook: Hook) -> str:
     """Return which of the hook's kinds none of its patterns can match, or ""."""
+    if not hook.kinds:
+        return ""
     unmatched = set(hook.kinds)
     for pattern in hook.events:
         for sentence in hook.reach(pattern, current_sentences(), Names()):

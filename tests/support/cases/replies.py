@@ -18,7 +18,7 @@ import pytest
 from corotui import errors
 from corotui.cli import main as cli
 from corotui.cluster.model import ClientProbe
-from corotui.monitor.services import client_probe
+from corotui.monitor.services import client_probe, probes
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
@@ -219,6 +219,9 @@ def replay(conversation: Conversation, *words: str | Path) -> Answer:
         patch.setattr(asyncio, "run", run_loop)
         patch.setattr(Connections, "shell", login)
         patch.setattr(client_probe, "use_service", use_service)
+        if not any(reply.query == "sh port-check" for reply in conversation.replies):
+            # These recordings are older than the nodes' check of a port, and count each failed probe.
+            patch.setattr(probes, "_doubt", AsyncMock(return_value=""))
         patch.setattr(qnetd_host, "resolve_target", AsyncMock(side_effect=lambda host, *_: host))
         patch.setattr(qnetd_host, "known_keys", known_keys)
         patch.setattr(cli, "report_internal_error", crash)
