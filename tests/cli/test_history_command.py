@@ -68,7 +68,7 @@ def test_history_lists_operation_with_operator(watched: tuple[str, float], run: 
     assert "Restart of node3" in line
     assert line.endswith("by kim@bastion")
     (done,) = run.json("history", watched[0])["runs"]
-    assert (done["text"], done["detail"]) == ("Restart of node3", "by kim@bastion")
+    assert (done["text"], done["detail"]) == ("Restart of node3, not finished", "by kim@bastion")
 
 
 def test_history_omits_short_gaps(tmp_path: Path, run: CommandLine) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import re
+import string
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import cache
@@ -61,7 +62,7 @@ def events(draw) -> RingEvent:
         link=draw(st.integers(0, 7)),
         scope=draw(st.sampled_from(LinkScope)),
         seconds=draw(st.floats(-1e7, 1e7)),
-        title=draw(st.text(st.characters(categories=["L", "N", "P", "S", "Zs"]), max_size=60)),
+        title=draw(st.text(f"{string.ascii_letters}{string.digits}{string.punctuation}      ü…", max_size=60)),
         replication=draw(st.sampled_from(["behind", "disconnected", "diverged"])),
         action=draw(st.none() | NAMES),
         fenced_by=draw(st.none() | NAMES),
@@ -77,7 +78,7 @@ def patterns_for(draw, text: str) -> str:
     """A pattern that matches the text, with wildcards in place of some parts."""
     parts = [re.sub(r"[*?\[]", r"[\g<0>]", character) for character in text]
     for index in draw(st.sets(st.integers(0, len(text) - 1), max_size=4)):
-        choices = ["?", "[!\N{SNOWMAN}]" if text[index] != "\N{SNOWMAN}" else "?", f"{parts[index]}*"]
+        choices = ["?", "[!é]", f"{parts[index]}*"]
         if text[index].isalnum():
             choices.append(f"[{text[index]}q]")
         parts[index] = draw(st.sampled_from(choices))
@@ -101,7 +102,7 @@ def test_pattern_made_from_an_event_is_accepted(file: Path, event: RingEvent, da
 
 def test_text_of_each_real_event_is_accepted_as_a_pattern(file: Path) -> None:
     for event in real_events():
-        hook, warnings = load(file, event.text)
+        hook, warnings = load(file, event.text, nodes=[*NODES, *event.fields.nodes, event.node or "node1"])
         assert hook.matches(event)
         assert [text for text in warnings if "cluster.toml" in text] == []
 

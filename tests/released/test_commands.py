@@ -18,7 +18,6 @@ Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
 CONF_CODES = cases("conf-codes.jsonl", "code")
 LIMITS = cases("limits.jsonl", "limit")
 KEYS = document(INTERFACE, "json-keys.json")
-REMOVED_KEYS: dict[str, set[str]] = {}
 
 
 @pytest.fixture

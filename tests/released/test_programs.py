@@ -28,7 +28,29 @@ KINDS = {
 Shape = Mapping[str, set[str]]
 WORDED = ("keys", "events of the ring")
 """Parts of a recording that contain human-readable text. tests/monitor/test_hook_patterns.py checks the events."""
-REMOVED: set[str] = set()
+REMOVED_PLAN_KEYS = (".price", ".way_back")
+PLAN_COMMANDS = ("apply", "key", "link", "member", "plan", "ready", "restart", "restore", "start", "stop", "upgrade")
+OLD_LAYOUT = {
+    "nodes": "d o",
+    "software": "b m",
+    "network": "m t",
+    "configuration": "d w",
+    "rollout": "a f k",
+    "ring": "g n",
+    "prerequisites": "B I P b c e escape f m o r space v",
+    "install": "B I P b c e escape f m o r space v",
+    "review": "F I K a b c escape f g k r v x",
+}
+"""The keys that the tables of keys.toml accepted for a former layout. The last three tables are gone."""
+OLD_HOOK = {"command": [], "url": "https://host/hook", "events": ["* vanished*"], "kinds": []}
+REMOVED = {
+    *(f"{command} --json: {key} is gone" for command in PLAN_COMMANDS for key in REMOVED_PLAN_KEYS),
+    *(f"keys: {table}: {key} is gone" for table, keys in OLD_LAYOUT.items() for key in keys.split()),
+    "keys: ring: R or r has another action",
+    "keys: software: c or v has another action",
+    f"file of hooks: {OLD_HOOK | {'severity': 'warning', 'wait': 1, 'interval': 2.5}} is gone",
+}
+"""The deliberate removals. Each has an upgrade step in the changelog."""
 
 today = cache(interface)
 
@@ -141,7 +163,8 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
 def test_released_json_output_matches_current_schema(file: Path) -> None:
     command = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
-        assert min((list(unknown(json.loads(line), shape)) for shape in current_shapes(command)), key=len) == []
+        missing = min((list(unknown(json.loads(line), shape)) for shape in current_shapes(command)), key=len)
+        assert missing in ([], list(REMOVED_PLAN_KEYS))
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,10 @@ is in the last set. So the answer covers every possible name, and needs no examp
 import string
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
-from functools import cache, cached_property, partial
+from functools import cache, cached_property, lru_cache, partial
 
 from corotui.classes import dataclass
+from corotui.cluster.limits import MAX_LISTED
 from corotui.monitor.events.kinds import (
     HISTORY_ONLY,
     EventCause,
@@ -35,7 +36,7 @@ _MEMBERSHIP_CHANGES = (
 """The kinds whose sentence can end with a change of quorum."""
 _PLACEHOLDERS: Mapping[str, Sequence[str]] = {
     "node": ("{name}", "the whole cluster"),
-    "nodes": ("{name}", "{name}{more_names} and {name}", "{name}{more_names} and {number} more"),
+    "nodes": ("{name}", "{name}{more_names} and {name}", "{name}{more_names} and {surplus} more"),
     "were": ("was", "were"),
     "link": ("link {number} between all nodes", "link {number} to {nodes}", "link {number} between {nodes}"),
     "duration": ("{number} s", "{number} min", "{number} h", "{number} days"),
@@ -133,9 +134,14 @@ def intended_names(pattern: str, nodes: Collection[str]) -> Names:
 
 def retired_words(pattern: str, nodes: Collection[str]) -> set[str]:
     """Return the words of the pattern that occur in a retired sentence. Shorter words are as likely part of a name."""
-    only_nodes = Names(nodes, [_OTHER_RESOURCE])
     words = {word for word in _WORD.findall(pattern) if len(word) >= _SHORTEST_WORD}
-    return {word for word in words if matching(f"*{word}*", retired_sentences(), only_nodes)}
+    return {word for word in words if _is_retired_word(word, tuple(nodes))}
+
+
+@lru_cache(maxsize=1000)
+def _is_retired_word(word: str, nodes: tuple[str, ...]) -> bool:
+    matcher = _Matcher(f"*{word}*", Names(nodes, [_OTHER_RESOURCE]))
+    return any(map(matcher.can_match, retired_sentences()))
 
 
 class _Matcher:
@@ -147,19 +153,23 @@ class _Matcher:
         self._end = 1 << len(self._parts)
         self._stars = self._positions_before(lambda part: part == "*")
         self._accepting: dict[str, int] = {}
+        self._results: dict[tuple[int, str, bool], int] = {}  # most sentences share their placeholders
 
     def can_match(self, sentence: Sentence) -> bool:
-        placeholders = _RETIRED_PLACEHOLDERS if sentence.is_retired else _PLACEHOLDERS
-        return bool(self._after_template(self._past_stars(1), sentence.template, placeholders) & self._end)
+        reached = self._after_template(self._past_stars(1), sentence.template, is_retired=sentence.is_retired)
+        return bool(reached & self._end)
 
-    def _after_template(self, positions: int, template: str, known: Mapping[str, Sequence[str]]) -> int:
+    def _after_template(self, positions: int, template: str, *, is_retired: bool) -> int:
         for literal, placeholder, _, _ in string.Formatter().parse(template):
             positions = self._after_literal(positions, literal)
             if placeholder and positions:
-                positions = self._after_placeholder(positions, placeholder, known)
+                key = (positions, placeholder, is_retired)
+                if key not in self._results:
+                    self._results[key] = self._after_placeholder(positions, placeholder, is_retired=is_retired)
+                positions = self._results[key]
         return positions
 
-    def _after_placeholder(self, positions: int, name: str, known: Mapping[str, Sequence[str]]) -> int:
+    def _after_placeholder(self, positions: int, name: str, *, is_retired: bool) -> int:
         match name:
             case "name":
                 return self._after_name(positions, self._names.nodes)
@@ -169,11 +179,14 @@ class _Matcher:
                 return self._after_run(positions, self._end - 1)  # it quotes other programs, so it can be any text
             case "resource" | "word" | "title":
                 return self._after_name(positions, self._names.resources)
-            case "number":
+            case "surplus" if self._names.nodes is not None and len(self._names.nodes) <= MAX_LISTED:
+                return 0  # only a long list of nodes is shortened
+            case "number" | "surplus":
                 return self._after_run(positions, self._accepting_digits)
+        placeholders = _RETIRED_PLACEHOLDERS if is_retired else _PLACEHOLDERS
         reached = 0
-        for template in known[name]:
-            reached |= self._after_template(positions, template, known)
+        for template in placeholders[name]:
+            reached |= self._after_template(positions, template, is_retired=is_retired)
         return reached
 
     def _after_name(self, positions: int, names: Collection[str] | None) -> int:
