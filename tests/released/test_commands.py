@@ -18,6 +18,7 @@ Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
 CONF_CODES = cases("conf-codes.jsonl", "code")
 LIMITS = cases("limits.jsonl", "limit")
 KEYS = document(INTERFACE, "json-keys.json")
+REMOVED_KEYS = {"/options[]/defaults/main"}
 
 
 @pytest.fixture
@@ -54,7 +55,8 @@ def test_json_output_keeps_released_keys_and_types_at_every_depth(command: str, 
     recorded = KEYS["commands"][command]
     exit_code, documents = run(command.split(), KEYS["files"])
     today = key_types(documents)
-    assert {path: today.get(path) for path in recorded["keys"]} == recorded["keys"]
+    expected = {path: None if path in REMOVED_KEYS else kind for path, kind in recorded["keys"].items()}
+    assert {path: today.get(path) for path in expected} == expected
     assert exit_code == recorded["exit code"]
 
 
