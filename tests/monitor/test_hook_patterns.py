@@ -102,7 +102,8 @@ def test_pattern_made_from_an_event_is_accepted(file: Path, event: RingEvent, da
 
 def test_text_of_each_real_event_is_accepted_as_a_pattern(file: Path) -> None:
     for event in real_events():
-        hook, warnings = load(file, event.text, nodes=[*NODES, *event.fields.nodes, event.node or "node1"])
+        nodes = [*NODES, *event.fields.nodes, event.node, event.fields.fenced_by]
+        hook, warnings = load(file, event.text, nodes=list(filter(None, nodes)))
         assert hook.matches(event)
         assert [text for text in warnings if "cluster.toml" in text] == []
 

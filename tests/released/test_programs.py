@@ -163,8 +163,10 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
 def test_released_json_output_matches_current_schema(file: Path) -> None:
     command = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
-        missing = min((list(unknown(json.loads(line), shape)) for shape in current_shapes(command)), key=len)
-        assert missing in ([], list(REMOVED_PLAN_KEYS))
+        printed = json.loads(line)
+        if "steps" in printed:  # a plan
+            printed = {key: value for key, value in printed.items() if f".{key}" not in REMOVED_PLAN_KEYS}
+        assert min((list(unknown(printed, shape)) for shape in current_shapes(command)), key=len) == []
 
 
 @pytest.mark.parametrize(
