@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from corotui.errors import FileError
 from corotui.monitor.events.hooks import Hook, read_hooks
 from corotui.monitor.events.kinds import HISTORY_ONLY, EventCause, EventKind, LinkScope, QuorumChange
-from corotui.monitor.events.sentences import Names, Sentence, current_sentences, matching
+from corotui.monitor.events.sentences import EventSentence, PossibleNames, current_sentences, matching
 from corotui.monitor.model import RingEvent
 from tests.support.event_scenarios import STORED_SENTENCES, all_events, current_scenarios
 
@@ -111,12 +111,12 @@ def test_text_of_each_real_event_is_accepted_as_a_pattern(file: Path) -> None:
 @given(st.text("ab []!-^*?", max_size=8), st.text("ab []!-^", max_size=5))
 @settings(max_examples=500)
 def test_pattern_syntax_is_that_of_fnmatch(pattern: str, text: str) -> None:
-    sentence = Sentence(EventKind.UNKNOWN, None, text)
-    assert bool(matching(pattern, [sentence], Names())) == fnmatchcase(text, pattern)
+    sentence = EventSentence(EventKind.UNKNOWN, None, text)
+    assert bool(matching(pattern, [sentence], PossibleNames())) == fnmatchcase(text, pattern)
 
 
 def test_every_kind_that_a_hook_can_select_has_a_sentence() -> None:
-    matched = matching("*", current_sentences(), Names())
+    matched = matching("*", current_sentences(), PossibleNames())
     assert {sentence.kind for sentence in matched} == set(EventKind) - HISTORY_ONLY
 
 

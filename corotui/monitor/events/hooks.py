@@ -30,8 +30,8 @@ from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events.kinds import HISTORY_ONLY, EventKind
 from corotui.monitor.events.masking import masked_events
 from corotui.monitor.events.sentences import (
-    Names,
-    Sentence,
+    EventSentence,
+    PossibleNames,
     current_sentences,
     example_text,
     intended_names,
@@ -94,7 +94,7 @@ class Hook:
             return not all_kinds.isdisjoint(self.kinds)
         return kind not in _ON_REQUEST or _ON_REQUEST[kind] in pattern
 
-    def reach(self, pattern: str, sentences: Iterable[Sentence], names: Names) -> list[Sentence]:
+    def reach(self, pattern: str, sentences: Iterable[EventSentence], names: PossibleNames) -> list[EventSentence]:
         """Return the sentences for which this pattern of the hook can call it."""
         offered = [sentence for sentence in sentences if self.offers(pattern, sentence.kind, sentence.kinds)]
         return matching(pattern, offered, names)
@@ -142,9 +142,9 @@ def _pattern_fault(hook: Hook, pattern: str, nodes: Collection[str]) -> str:
     # "* vanished*" could still match a node called "vanished", but it was written for the retired sentence.
     is_outdated = bool(retired and retired_words(pattern, nodes))
     # Nodes can be added, Pacemaker Remote nodes are not in cluster.toml, and a diagnosis can have any text.
-    if not is_outdated and hook.reach(pattern, current, Names()):
+    if not is_outdated and hook.reach(pattern, current, PossibleNames()):
         return ""
-    retired = retired or hook.reach(pattern, retired_sentences(), Names())
+    retired = retired or hook.reach(pattern, retired_sentences(), PossibleNames())
     if retired:
         kinds = _kinds_of(retired)
         return (
@@ -168,7 +168,7 @@ def _kinds_fault(hook: Hook) -> str:
         return ""
     unmatched = set(hook.kinds)
     for pattern in hook.events:
-        for sentence in hook.reach(pattern, current_sentences(), Names()):
+        for sentence in hook.reach(pattern, current_sentences(), PossibleNames()):
             unmatched -= sentence.kinds
     if not unmatched:
         return ""
@@ -187,7 +187,7 @@ def _pattern_warnings(hook: Hook, nodes: Collection[str]) -> Iterator[str]:
         intended = intended_names(pattern, nodes)
         matched |= {sentence.kinds for sentence in hook.reach(pattern, current_sentences(), intended)}
         retired += hook.reach(pattern, retired_sentences(), intended)
-        if not hook.reach(pattern, current_sentences(), Names(nodes)):  # such as "* joned"
+        if not hook.reach(pattern, current_sentences(), PossibleNames(nodes)):  # such as "* joned"
             yield f'The pattern "{excerpt(pattern, 60)}" matches only events of a node that is not in cluster.toml.'
     if lost := _kinds_of([sentence for sentence in retired if sentence.kinds not in matched]):
         yield (
@@ -196,7 +196,7 @@ def _pattern_warnings(hook: Hook, nodes: Collection[str]) -> Iterator[str]:
         )
 
 
-def _kinds_of(sentences: Sequence[Sentence]) -> list[EventKind]:
+def _kinds_of(sentences: Sequence[EventSentence]) -> list[EventKind]:
     """Return few kinds that select all of the sentences."""
     kinds = {sentence.kind for sentence in sentences if sentence.quorum is None}
     combined = {sentence.kind for sentence in sentences if kinds.isdisjoint(sentence.kinds)}

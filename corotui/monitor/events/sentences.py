@@ -61,7 +61,7 @@ _OTHER_RESOURCE = "\0"  # a name that only wildcards match
 
 
 @dataclass(frozen=True, slots=True)
-class Sentence:
+class EventSentence:
     """One form of an event's text."""
 
     kind: EventKind
@@ -78,7 +78,7 @@ class Sentence:
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class PossibleNames:
     """The names that sentences can contain. None stands for any name."""
 
     nodes: Collection[str] | None = None
@@ -86,26 +86,26 @@ class Names:
 
 
 @cache
-def current_sentences() -> Sequence[Sentence]:
+def current_sentences() -> Sequence[EventSentence]:
     """Return the sentences of all events that hooks can get."""
     return _sentences(TEXTS, is_retired=False)
 
 
 @cache
-def retired_sentences() -> Sequence[Sentence]:
+def retired_sentences() -> Sequence[EventSentence]:
     """Return the sentences that patterns matched up to 0.6.0, in addition to the current ones."""
     return _sentences(STORED_TEXTS, is_retired=True) + _sentences(STORED_CLUSTER_TEXTS, is_retired=True)
 
 
-def _sentences(texts: Mapping[EventKind, str], *, is_retired: bool) -> list[Sentence]:
+def _sentences(texts: Mapping[EventKind, str], *, is_retired: bool) -> list[EventSentence]:
     sentences = []
     for kind, template in texts.items():
         if kind not in HISTORY_ONLY:
-            sentences.append(Sentence(kind, None, template, is_retired))
+            sentences.append(EventSentence(kind, None, template, is_retired))
         if kind in _MEMBERSHIP_CHANGES:
             for change in QuorumChange:
                 combined = f"{template}, {texts[change.kind]}"
-                sentences.append(Sentence(kind, change.kind, combined, is_retired))
+                sentences.append(EventSentence(kind, change.kind, combined, is_retired))
     return sentences
 
 
@@ -117,19 +117,19 @@ def example_text(kind: EventKind) -> str:
     return current_wording(kind, "node1", fields, EventSource.LIVE).text
 
 
-def matching(pattern: str, sentences: Iterable[Sentence], names: Names) -> list[Sentence]:
+def matching(pattern: str, sentences: Iterable[EventSentence], names: PossibleNames) -> list[EventSentence]:
     """Return the sentences that the pattern matches with some choice of these names."""
     matcher = _Matcher(pattern, names)
     return [sentence for sentence in sentences if matcher.can_match(sentence)]
 
 
-def intended_names(pattern: str, nodes: Collection[str]) -> Names:
+def intended_names(pattern: str, nodes: Collection[str]) -> PossibleNames:
     """Return the cluster's nodes, and the words of the pattern that can be meant as resources.
 
     A resource can have any name, even "vanished". But a word of a retired sentence is meant as part of that sentence.
     """
     resources = set(_WORD.findall(pattern)) - retired_words(pattern, nodes)
-    return Names(nodes, [*resources, _OTHER_RESOURCE])
+    return PossibleNames(nodes, [*resources, _OTHER_RESOURCE])
 
 
 def retired_words(pattern: str, nodes: Collection[str]) -> set[str]:
@@ -140,14 +140,14 @@ def retired_words(pattern: str, nodes: Collection[str]) -> set[str]:
 
 @lru_cache(maxsize=1000)
 def _is_retired_word(word: str, nodes: tuple[str, ...]) -> bool:
-    matcher = _Matcher(f"*{word}*", Names(nodes, [_OTHER_RESOURCE]))
+    matcher = _Matcher(f"*{word}*", PossibleNames(nodes, [_OTHER_RESOURCE]))
     return any(map(matcher.can_match, retired_sentences()))
 
 
 class _Matcher:
     """Follows a pattern through templates. In a set of positions, bit N means that N parts of the pattern are used."""
 
-    def __init__(self, pattern: str, names: Names) -> None:
+    def __init__(self, pattern: str, names: PossibleNames) -> None:
         self._parts = ["*" if part[0] == "*" else part for part in _PART.findall(pattern)]
         self._names = names
         self._end = 1 << len(self._parts)
@@ -155,7 +155,7 @@ class _Matcher:
         self._accepting: dict[str, int] = {}
         self._results: dict[tuple[int, str, bool], int] = {}  # most sentences share their placeholders
 
-    def can_match(self, sentence: Sentence) -> bool:
+    def can_match(self, sentence: EventSentence) -> bool:
         reached = self._after_template(self._past_stars(1), sentence.template, is_retired=sentence.is_retired)
         return bool(reached & self._end)
 
