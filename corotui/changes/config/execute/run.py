@@ -149,7 +149,6 @@ class RolloutRun(JournaledRun):
             "new_generation": self.new_generation,
             "file_id": self.file_id,
             KEY_HOLDERS: self._key_holders(),
-            "overrides": [],  # without this key, corotui 0.3.0 would assume some flags
             "operator": self.lock.holder.operator,
         }
 
