@@ -1,5 +1,7 @@
 """Operations on text and bytes that the standard library lacks."""
 
+import json
+import re
 from collections.abc import Sequence
 
 
@@ -15,6 +17,15 @@ def common_prefix[S: (str, bytes), Text: (str, bytes)](texts: Sequence[S]) -> S:
         if character != last[index]:
             return first[:index]
     return first
+
+
+def unicode_encoding(start: bytes) -> str:
+    """Return the codec of a text that begins with these bytes: UTF-8, UTF-16 or UTF-32, with or without a mark.
+
+    Statistical detectors are not used. They take a UTF-8 log with one damaged byte for a legacy encoding.
+    """
+    # A log begins with NUL bytes after a crash, or after logrotate's copytruncate. They are not part of its text.
+    return json.detect_encoding(re.sub(rb"(?s)\A\0++(?!.\0)", b"", start, count=1))
 
 
 def with_period(text: str) -> str:

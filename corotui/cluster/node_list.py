@@ -42,6 +42,8 @@ _NAMED_ADDRESSES = regex(r"addr=.*|[^=,]+=[^=,]+(,[^=,@]+)+")
 _WORD_VARIABLE = regex(r"\w+=[A-Za-z_]+")
 _KEY = regex(r"(all|hosts|children|vars|ansible_\w+|name|nodeid|ring[0-7]_addr|Online|Nodes):")
 _HEADING = regex(r"(?i)(?:host|node|server)(?:[-_]?name)?s?|names?|fqdn|ip|(?:ip[-_]?)?address(?:es)?")
+_ROLE = regex(r"(?i)primary|secondary|master|slave|standby|replica|leader|follower|active|passive|(?:un)?promoted")
+_BARE_NAME = regex(r"[A-Za-z][\w.-]*")
 _LOCAL_NAME = regex(r"(ip6-)?localhost[46]?(\..*)?|ip6-.*|broadcasthost")
 _SECRET = regex(r"(pass|secret|token)\w*=")
 _DEBIAN_OWN_ADDRESS = "127.0.1.1"
@@ -82,6 +84,7 @@ def parse_node_list(arguments: Sequence[str], *, prefer_separate: bool = False) 
     if is_inventory:
         return _read_inventory(lines)
     _reject_heading(lines)
+    _reject_second_column(lines)
     return _read_lines(lines, prefer_separate=prefer_separate and is_words)
 
 
@@ -171,6 +174,30 @@ def _reject_heading(lines: Sequence[Line]) -> None:
     if len(lines) > 1 and _HEADING.fullmatch(heading := _unquoted(lines[0][0].rstrip(",;"))):
         step = f"Remove the heading. If a node has this name, write {heading}=ADDRESS."
         raise UsageError(f"The list begins with the heading {heading}.", next_step=step)
+
+
+def _reject_second_column(lines: Sequence[Line]) -> None:
+    """Raise UsageError for a table of names with another column, such as the role or the site."""
+    rows = [[_unquoted(item) for word in line for item in _SEPARATOR.split(word) if item] for line in lines]
+    second_words = []
+    roles = []
+    for row in rows:
+        # An address and its names are a line of /etc/hosts.
+        if _is_mixed(row) or not all(map(_BARE_NAME.fullmatch, row[1:])):
+            continue
+        # Names that differ only in their numbers are a long list that was wrapped.
+        stems = {re.sub(r"[0-9]+", "", name.rpartition("@")[2]).partition(".")[0] for name in row}
+        if len(stems) > 1:
+            second_words.append(row[1])
+        roles += [word for name, word in pairwise(row) if _ROLE.fullmatch(word) and not _ROLE.fullmatch(name)]
+    # In a single line, as the shell makes it of an unquoted list, one such word can be the name of a node.
+    has_roles = len(roles) > 1 or (roles and len(rows) > 1)
+    if has_roles or len(second_words) > 1:
+        word = excerpt((roles or second_words)[0], 80)
+        raise UsageError(
+            f"It is unclear whether {word} is a node, or describes the node before it.",
+            next_step="Write one node on each line, without other columns.",
+        )
 
 
 def _reject_other_formats(line: Line, *, is_pasted: bool, is_inventory: bool) -> None:

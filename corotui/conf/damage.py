@@ -18,7 +18,7 @@ from corotui.conf.syntax import to_latin1, to_utf8
 from corotui.conf.verdict import predict_errors
 from corotui.conf.version import Version
 from corotui.patterns import regex
-from corotui.strings import common_prefix
+from corotui.strings import common_prefix, unicode_encoding
 
 
 class FileDamage(NamedTuple):
@@ -70,9 +70,10 @@ def _count_refusals(text: str, release: Version) -> int:
 
 
 def _from_utf_16(text: str) -> str:
-    if text.startswith(("\xff\xfe", "\xfe\xff")):  # little-endian (Windows) or big-endian byte order mark
-        with suppress(UnicodeDecodeError):
-            return to_latin1(text.encode("latin-1").decode("utf-16"))
+    data = text.encode("latin-1")
+    if unicode_encoding(data) == "utf-16":
+        with suppress(UnicodeDecodeError):  # the fix rewrites the file, so it must not lose a character
+            return to_latin1(data.decode("utf-16"))
     return text
 
 

@@ -141,13 +141,8 @@ def child_path(path: str, name: str) -> str:
 
 
 def to_display(text: str) -> str:
-    """Decode text from the file for display: as UTF-8 if it is valid, otherwise as latin-1."""
-    if text.isascii():
-        return text
-    try:
-        return text.encode("latin-1").decode("utf-8")
-    except UnicodeDecodeError, UnicodeEncodeError:
-        return text
+    """Decode text from the file for display. A byte that is not UTF-8 becomes U+FFFD."""
+    return text if text.isascii() else text.encode("latin-1", "replace").decode("utf-8", "replace")
 
 
 def to_utf8(text: str) -> str:
@@ -156,5 +151,5 @@ def to_utf8(text: str) -> str:
 
 
 def to_latin1(text: str) -> str:
-    """Encode text for the file. This is the inverse of `to_display` and `to_utf8`."""
+    """Encode text for the file. This is the inverse of `to_utf8`."""
     return text if text.isascii() else text.encode("utf-8", "surrogateescape").decode("latin-1")

@@ -31,7 +31,7 @@ from corotui.stack.messages import ExplainedMessage
 from corotui.stack.messages.glossary import find_other_code, find_word, load_finding_codes
 lazy from corotui.diagnosis.doctor.saved.text_parts import check_parts
 
-_FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zip|tar|tgz|csv|json)")
+_FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zst|zip|tar|tgz|csv|json)")
 _INCIDENT_HINT = "These messages can be part of an incident. Run `corotui why --from FILE...` on all nodes' logs."
 
 

@@ -12,14 +12,15 @@ from corotui.cluster.phrasing import format_count, format_datetime
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.guidance import Guidance, InputLimits
 from corotui.diagnosis.doctor.log_focus import is_solved
-from corotui.diagnosis.doctor.report import MAX_BYTES, read_document
+from corotui.diagnosis.doctor.report import read_document
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode, NoCorosyncData, read_archive
 from corotui.diagnosis.doctor.saved.case import SavedCase
 from corotui.diagnosis.doctor.saved.cib import evaluate_cib
 from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.errors import CorotuiError, FileError
-from corotui.stack.logs.files import LogFiles, LogInput, is_corotui_report
+from corotui.stack.logs.files import LogFiles, LogInput
 from corotui.stack.logs.material import Material
+from corotui.stack.logs.reports import MAX_BYTES
 from corotui.stack.logs.unpack import is_archive
 from corotui.stack.pacemaker.files import find_cib, open_input
 from corotui.stack.pacemaker.offline import local_shell
@@ -50,8 +51,6 @@ async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
             head = b"" if file is None else file.peek(_HEAD)[:_HEAD]
             if file is not None and len(paths) == 1 and not head:
                 raise FileError(path, "the file is empty")
-            if file is not None and len(paths) == 1 and is_corotui_report(head):
-                return _from_report(file, path)
             if file is not None and (path == "-" or not file.seekable()):
                 if is_archive(head):
                     file = _in_memory(file, path)
@@ -66,6 +65,10 @@ async def diagnose_files(paths: Sequence[str]) -> FileDiagnosis:
         events = LogFiles()
         material = Material(events, has_known_layout=_is_support_archive(nodes))
         material.add_files(inputs)
+        # The report itself is one gap. Anything else shows that the directory or archive has more than the report.
+        is_alone = len(paths) == 1 and not nodes and not material.texts and len(material.gaps) == 1
+        if material.report is not None and is_alone:
+            return _from_report(*material.report)
         case = await _with_cib(SavedCase(paths, material, events, nodes), containers)
         assessment = diagnose(case)
     assert assessment.limits is not None
@@ -104,8 +107,8 @@ def _is_support_archive(nodes: Sequence[ArchivedNode]) -> bool:
     return any(node.version or node.outputs for node in nodes)
 
 
-def _from_report(file: BufferedReader, path: str) -> FileDiagnosis:
-    bundle = read_document(file.read(MAX_BYTES + 1), path)
+def _from_report(name: str, data: bytes) -> FileDiagnosis:
+    bundle = read_document(data, name)
     title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {format_datetime(bundle.made_at)}"
     assessment = bundle.diagnose()
     return FileDiagnosis(assessment.findings, assessment.guidance, InputLimits(title, "the report"), bundle.new_lines)

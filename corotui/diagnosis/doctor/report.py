@@ -4,8 +4,6 @@ A report is a JSON document, or an HTML page that embeds the document. The page 
 resources.
 """
 
-import json
-import re
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -38,6 +36,7 @@ from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import PortUse
 from corotui.stack.logs.masking import LogMask
+from corotui.stack.logs.reports import MAX_BYTES, load_report
 from corotui.stack.logs.summary import summarize_log
 
 
@@ -88,11 +87,8 @@ FORMAT = 1
 """The report format version. Increase it when older corotui versions can no longer read new reports."""
 DATA_ID = "corotui-report"
 """The ID of the HTML element that contains the JSON document."""
-MAX_BYTES = 256 << 20
-"""The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
 _LEGACY_LOOKALIKE = regex(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
 """Matches the text in which older reports store a PID in `PortUse.process`. Do not reword this stored format."""
-_DATA = regex(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
 def write_document(bundle: Bundle, findings: Sequence[Finding]) -> str:
@@ -141,9 +137,8 @@ def read_document(data: bytes, path: str) -> Bundle:
     """
     if len(data) > MAX_BYTES:
         raise FileError(path, f"the file exceeds the {MAX_BYTES >> 20} MiB limit for reports")
-    page = _DATA.search(data)
     try:
-        document = json.loads(page[1] if page else data)
+        document = load_report(data)
         if not isinstance(document, dict) or "corotui_report" not in document:
             raise FileError(path, "the file is not a corotui report")
         if document["corotui_report"] != FORMAT:

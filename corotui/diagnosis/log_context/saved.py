@@ -23,13 +23,13 @@ from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionK
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
 from corotui.stack.logs.dating import wall_near
-from corotui.stack.logs.files import visit_files
+from corotui.stack.logs.files import InputItem, TextFile, visit_files
 from corotui.stack.logs.formats import find_stamp, parse_line
 from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
 from corotui.stack.logs.reader import LogReader
-from corotui.stack.logs.text_input import decode_line, read_chunks
+from corotui.stack.logs.text_input import decode_line
 from corotui.stack.logs.timestamps import Stamp
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, WalkItem
+from corotui.stack.logs.unpack import DAMAGE, ArchivePlace
 from corotui.stack.messages.scope import is_stack_program
 
 _MIN_BASELINE = 600.0
@@ -97,11 +97,11 @@ class _Sampler:
         self._began = inf
         self._ended = -inf
 
-    def add(self, item: WalkItem) -> None:
-        if not isinstance(item, OpenFile) or role_of(item.place.path) in (FileRole.SECRET, FileRole.CONF):
+    def add(self, item: InputItem) -> None:
+        if not isinstance(item, TextFile) or role_of(item.place.path) in (FileRole.SECRET, FileRole.CONF):
             return
         with suppress(*DAMAGE):  # the first pass has reported it
-            blocks = (block.data for block in LogReader(read_chunks(item.read)).blocks())
+            blocks = (block.data for block in LogReader(item.chunks).blocks())
             for data in self._near_moment(item.place, blocks):
                 if len(self._seen) > _MAX_LINES:
                     self._omissions.append(Omission(OmissionKind.TOO_MANY_LINES, item.place.name))

@@ -15,7 +15,7 @@ from corotui.stack.logs.text_input import TextBlock, decode_line, split_lines
 _MAX_RECORD = 1 << 16
 _MAX_TITLE_LINES = 5
 """The most lines before the data, such as a shell prompt or a title."""
-_JSON_START = regex(rb'(?:\xef\xbb\xbf)?[\s\x1e\[]{0,100}(?:data: )?\{\s*"')
+_JSON_START = regex(rb'[\s\x1e\[]{0,100}(?:data: )?\{\s*"')
 _VALUE_START = regex(r'(?P<labels>"stream"\s{0,9}:\s{0,9})?(?P<value>\{\s{0,200}"|\[\s{0,200}"[0-9]{19}")')
 """An object, or Loki's pair of a time and a line. The labels of a Loki stream precede its pairs."""
 _DELIMITERS = ",;\t"

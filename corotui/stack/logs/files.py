@@ -1,16 +1,14 @@
 """Read the logs in files, directories, archives and standard input, with no cluster in reach."""
 
-import json
 import posixpath
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import field, replace
 from datetime import tzinfo
-from itertools import chain, islice
+from itertools import chain
 from pathlib import PurePosixPath
-from typing import IO
+from typing import IO, NamedTuple
 
 from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_conf
@@ -30,8 +28,9 @@ from corotui.stack.logs.parts import find_conf
 from corotui.stack.logs.passwords import PasswordFiles, learning, read_passwords
 from corotui.stack.logs.reader import LogReader, TextForm
 from corotui.stack.logs.report_dates import ReportDates
+from corotui.stack.logs.reports import LOGS_ARE_PARTIAL, find_report, report_contents
 from corotui.stack.logs.scan import LogScanner, key_phrase_search
-from corotui.stack.logs.text_input import BLOCK_SIZE, TextBlock, decode_line, read_chunks
+from corotui.stack.logs.text_input import BLOCK_SIZE, TextBlock, as_utf8, decode_line, read_chunks
 from corotui.stack.logs.timestamps import DAY, parse_stamp
 from corotui.stack.logs.unpack import (
     DAMAGE,
@@ -41,19 +40,15 @@ from corotui.stack.logs.unpack import (
     OpenFile,
     SymbolicLink,
     UnreadableFile,
-    WalkItem,
     describe_damage,
     walk_path,
 )
 
 _FAILED_SINCE = regex(rb"Active: (?:failed|inactive) \([^)\n]{0,40}\) since \w{3} ([0-9-]{10} [0-9:]{8})")
 _MAX_GAPS = 50
-_MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
 _STACK_PROGRAMS = ("corosync", "pacemaker", "crmd", "pengine", "stonith", "sbd", "pmxcfs", "pve-ha", "watchdog-mux")
 _LOCALTIME = "etc/localtime"
 _PVEREPORT = b"==== general system info ===="
-_REPORT_START = regex(rb'\s*(?:<!DOCTYPE html>|\{\s*"corotui_report")')
-_REPORT_DATA = regex(rb'(?s)<script type="application/json" id="corotui-report">(.*?)</script>')
 _MIN_UNKNOWN_SHARE = 0.2
 """A file is reported if at least this share of its lines is not understood."""
 _NO_LOG_REASONS = {
@@ -69,6 +64,17 @@ _EXPORT_HINT = "On each node, run `journalctl -o short-iso-precise --since -7d >
 
 LogInput = str | tuple[str, IO[bytes]]
 """A path, or the path and the stream of a pipe that is already open."""
+
+
+class TextFile(NamedTuple):
+    """A regular file, decompressed and decoded. `chunks` is valid until the walk continues."""
+
+    place: ArchivePlace
+    chunks: Iterator[bytes]
+    """The text as UTF-8. A corosync.conf keeps its bytes, because corosync reads bytes."""
+
+
+InputItem = TextFile | SymbolicLink | UnreadableFile
 
 
 def read_logs(paths: Sequence[str], zone: tzinfo | None = None, errors: ErrorCollector | None = None) -> LogSet:
@@ -87,7 +93,7 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None, errors: ErrorCol
 
 
 def visit_files(
-    inputs: Sequence[LogInput], wanted: Callable[[PurePosixPath], bool], visit: Callable[[WalkItem], None]
+    inputs: Sequence[LogInput], wanted: Callable[[PurePosixPath], bool], visit: Callable[[InputItem], None]
 ) -> None:
     """Pass each file to `visit`, and learn the passwords in the input.
 
@@ -105,13 +111,20 @@ def visit_files(
         try:
             for item in items:
                 if isinstance(item, SymbolicLink) or item.place.is_named or wanted(item.place.path):
-                    visit(item._replace(read=learning(item.read)) if isinstance(item, OpenFile) else item)
+                    visit(_decoded(item) if isinstance(item, OpenFile) else item)
                 elif isinstance(item, OpenFile):
                     read_passwords(item)
         except OSError as error:
             raise FileError(path, f"cannot be read: {error.strerror}") from error
         except InputLimitError as error:
             raise FileError(path, f"exceeds the limit of {error.limit}; pass only the logs of the incident") from error
+
+
+def _decoded(file: OpenFile) -> TextFile:
+    chunks = read_chunks(file.read)
+    if role_of(file.place.path) is not FileRole.CONF:
+        chunks = as_utf8(chunks)
+    return TextFile(file.place, learning(chunks))
 
 
 def dated_place(place: ArchivePlace, start: bytes) -> ArchivePlace:
@@ -121,11 +134,6 @@ def dated_place(place: ArchivePlace, start: bytes) -> ArchivePlace:
     if found is None or found[0].year is None:
         return place
     return replace(place, modified=min(place.modified, found[0].wall(found[0].year) + 183 * DAY))
-
-
-def is_corotui_report(start: bytes) -> bool:
-    """True if a file begins like one from `corotui report`."""
-    return _REPORT_START.match(start) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,7 +154,7 @@ class LogFiles:
     node_names: dict[int, str] = field(default_factory=dict)
     dates: ReportDates = field(default_factory=ReportDates)
 
-    def add(self, item: WalkItem) -> None:
+    def add(self, item: InputItem) -> None:
         place = item.place
         role = role_of(place.path)
         if isinstance(item, SymbolicLink):
@@ -193,20 +201,21 @@ class LogFiles:
         if len(self.gaps) < _MAX_GAPS and gap not in self.gaps:
             self.gaps.append(gap)
 
-    def _add_file(self, file: OpenFile, role: FileRole) -> None:
+    def _add_file(self, file: TextFile, role: FileRole) -> None:
         place = file.place
         if role is FileRole.CONF:
-            self.add_conf(file.read(BLOCK_SIZE))
-        elif role is FileRole.DATE and not place.is_named:
+            self.add_conf(next(file.chunks, b""))
+            return
+        if role is FileRole.DATE and not place.is_named:
             root = place.name[: -(date_file_length(place.path) or 0)]
-            self.dates.add_file(root, place.path.name, decode_line(file.read(1 << 16)))
-        else:
-            chunks = read_chunks(file.read)
-            first = next(chunks, b"")
-            if is_corotui_report(first):
-                self._add_report(place, b"".join(islice(chain([first], chunks), _MAX_REPORT_BLOCKS)))
-            else:
-                self._add_log(dated_place(place, first), role, LogReader(chain([first], chunks)), node_of(place.path))
+            self.dates.add_file(root, place.path.name, decode_line(next(file.chunks, b"")[: 1 << 16]))
+            return
+        report, chunks = find_report(file.chunks)
+        if report is not None:
+            self._add_report(place, report)
+            return
+        first = next(chunks, b"")
+        self._add_log(dated_place(place, first), role, LogReader(chain([first], chunks)), node_of(place.path))
 
     def _add_log(self, place: ArchivePlace, role: FileRole, reader: LogReader, node: str) -> None:
         deque(self.scan(place, role, reader, node), maxlen=0)
@@ -239,18 +248,14 @@ class LogFiles:
 
     def _add_report(self, place: ArchivePlace, data: bytes) -> None:
         """Read the logs in a file from `corotui report`."""
-        page = _REPORT_DATA.search(data)
         count = len(self.logs)
-        with suppress(ValueError, KeyError, TypeError, AttributeError, RecursionError):
-            report = json.loads(page[1] if page else data)
-            self.add_conf((report["conf"] or "").encode("latin-1", "replace"))
-            for node in report["nodes"]:
-                for log in ("journal", "log"):
-                    text = "\n".join(node.get(log, ())).encode("utf-8", "replace")
-                    inner = ArchivePlace(f"{place.name}:{node['name']}/{log}", place.path, place.modified)
-                    self._add_log(inner, FileRole.LOG, LogReader([text]), str(node["name"]))
+        conf, logs = report_contents(data)
+        self.add_conf(conf)
+        for log in logs:
+            inner = ArchivePlace(f"{place.name}:{log.name}", place.path, place.modified)
+            self._add_log(inner, FileRole.LOG, LogReader([log.text]), log.node)
         if len(self.logs) > count:
-            self._add_gap(place, "a corotui report has only the last lines of corosync's log; the rest is missing")
+            self._add_gap(place, LOGS_ARE_PARTIAL)
         elif place.is_named:
             self._add_gap(place, "it is not a corotui report with logs")
 

@@ -43,7 +43,7 @@ def decode_quoted_printable(lines: list[TextLine]) -> list[TextLine]:
         if line.text.endswith("=") and line is not lines[-1]:
             continue
         data = binascii.a2b_qp("\n".join(part.text for part in parts).encode())
-        texts = without_decoration(data).splitlines() or [b""]
+        texts = without_decoration(decode_line(data).encode()).splitlines() or [b""]
         decoded += [TextLine(parts[0].number, decode_line(text)) for text in texts]
         parts = []
     return decoded

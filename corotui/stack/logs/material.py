@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from corotui.patterns import regex
 from corotui.stack.logs.error_lines import ErrorCollector
 from corotui.stack.logs.error_rating import rate
-from corotui.stack.logs.files import LogFiles, LogInput, dated_place, is_corotui_report, visit_files
+from corotui.stack.logs.files import InputItem, LogFiles, LogInput, TextFile, dated_place, visit_files
 from corotui.stack.logs.formats import parse_line, split_message
 from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
 from corotui.stack.logs.limits import MAX_CIBS, MAX_PARTS
@@ -20,10 +20,12 @@ from corotui.stack.logs.parts import STATUS_MARKER, PartKind, TextPart, split_pa
 from corotui.stack.logs.passwords import learn_passwords
 from corotui.stack.logs.prompts import command_outputs
 from corotui.stack.logs.reader import LogReader
+from corotui.stack.logs.reports import LOGS_ARE_PARTIAL, find_report, report_contents
 from corotui.stack.logs.summary import LogSummarizer, LogSummary, explain_log_line
-from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, decode_line, read_chunks, split_lines
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, OpenFile, UnreadableFile, WalkItem, describe_damage
+from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, decode_line, split_lines
+from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, UnreadableFile, describe_damage
 from corotui.stack.logs.unread_lines import UnreadLines, account_for
+from corotui.strings import unicode_encoding
 
 _SAMPLE = 1 << 16
 _MAX_REVERSED = 32 << 20
@@ -56,6 +58,8 @@ class Material:
         """The names of the files that have log lines."""
         self.texts: list[str] = []
         """The names of all files that were opened."""
+        self.report: tuple[str, bytes] | None = None
+        """The name and the text of the first corotui report. Set only with `events`."""
         self.unread_commands: list[str] = []
         """The pasted commands of whose output nothing was understood."""
         self.mentions_proxmox = False
@@ -96,44 +100,68 @@ class Material:
     def _is_wanted(self, path: PurePosixPath) -> bool:
         return is_wanted(path) or (not self._has_known_layout and _STATUS_FILE.fullmatch(path.name) is not None)
 
-    def _add(self, item: WalkItem) -> None:
+    def _add(self, item: InputItem) -> None:
         place = item.place
         role = role_of(place.path)
         is_date = role is FileRole.DATE and not place.is_named and self._has_known_layout
         if isinstance(item, UnreadableFile):
             self._add_gap(place, item.reason)
-        elif not isinstance(item, OpenFile) or is_date:
+        elif not isinstance(item, TextFile) or is_date:
             if self._events is not None:
                 self._events.add(item)
         elif role is FileRole.SECRET:
             self._add_gap(place, "it may be a secret key, and was not read")
         else:
             try:
-                self._read(place, read_chunks(item.read))
+                self._add_file(item, role)
             except DAMAGE as error:
                 self._add_gap(place, describe_damage(error))
 
     def _add_gap(self, place: ArchivePlace, reason: str) -> None:
         self.gaps.append(LogGap(GapKind.UNREADABLE, f"{place.name}: {reason}"))
 
-    def _read(self, place: ArchivePlace, content: Iterable[bytes]) -> None:
-        role = role_of(place.path)
-        takes_any_text = place.is_named or not self._has_known_layout
-        content = iter(content)
-        raw = next(content, b"")
-        chunks = as_utf8(chain([raw], content))
-        first = next(chunks, b"")
-        if self._events is not None and is_corotui_report(first):
+    def _add_file(self, file: TextFile, role: FileRole) -> None:
+        if role is FileRole.CONF:
+            self._add_conf(file.place, next(file.chunks, b""))
+            return
+        report, chunks = find_report(file.chunks)
+        if report is None:
+            self._read(file.place, chunks)
+        else:
+            self._add_report(file.place, report)
+
+    def _add_conf(self, place: ArchivePlace, data: bytes) -> None:
+        if not unicode_encoding(data).startswith("utf-8"):
+            data = b"".join(as_utf8([data]))
+            self._add_gap(place, "corosync cannot read this file, because it is not saved as UTF-8")
+        self._note_text(place, data)
+        self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(data).splitlines()))])
+
+    def _add_report(self, place: ArchivePlace, data: bytes) -> None:
+        if self._events is not None:
+            # The doctor diagnoses the evidence in a report, which cannot be combined with other input.
+            self.report = self.report or (place.name, data)
             self._add_gap(place, "it is a corotui report; pass it alone")
             return
-        if takes_any_text:
+        logs = [log for log in report_contents(data)[1] if log.text]
+        for log in logs:
+            self._read(replace(place, name=f"{place.name}:{log.name}"), [log.text])
+        self._add_gap(place, LOGS_ARE_PARTIAL if logs else "it is not a corotui report with logs")
+
+    def _takes_any_text(self, place: ArchivePlace) -> bool:
+        return place.is_named or not self._has_known_layout
+
+    def _note_text(self, place: ArchivePlace, start: bytes) -> None:
+        if self._takes_any_text(place):
             self.texts.append(place.name)
-        self.mentions_proxmox |= _PROXMOX.search(first, 0, _SAMPLE) is not None
-        if role is FileRole.CONF:
-            self._add_parts([TextPart(PartKind.CONF, place.name, tuple(decode_line(first).splitlines()))])
-            if first != raw:
-                self._add_gap(place, "corosync cannot read this file, because it is not saved as UTF-8")
-            return
+        self.mentions_proxmox |= _PROXMOX.search(start, 0, _SAMPLE) is not None
+
+    def _read(self, place: ArchivePlace, content: Iterable[bytes]) -> None:
+        role = role_of(place.path)
+        takes_any_text = self._takes_any_text(place)
+        chunks = iter(content)
+        first = next(chunks, b"")
+        self._note_text(place, first)
         chunks = chain([first], chunks)
         if takes_any_text:
             chunks = self._without_parts(place.name, self._without_cib(place.name, chunks))

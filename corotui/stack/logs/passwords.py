@@ -1,13 +1,15 @@
 """Learn the passwords in Pacemaker's configuration wherever the input has it, so that no quoted log line shows them."""
 
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import PurePosixPath
 
 from corotui.cluster.cib_secrets import remember_secrets, remember_secrets_in_text
 from corotui.patterns import regex
 from corotui.stack.logs.parts import PartKind, split_parts
-from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8
+from corotui.stack.logs.text_input import as_utf8, read_chunks
 from corotui.stack.logs.unpack import DAMAGE, OpenFile
 
 _CONFIGURATION_FILE = regex(r"cib\.(?:xml|txt)(?:\.live)?|cibadmin.*|pcs_(?:config|cluster_cib).*|crm_configure.*")
@@ -33,28 +35,19 @@ class PasswordFiles:
 
 def read_passwords(file: OpenFile) -> None:
     """Learn the passwords in a file that nothing else reads."""
-    read = learning(file.read)
     with suppress(*DAMAGE):
-        for _ in range(_MAX_BLOCKS):
-            read(BLOCK_SIZE)
+        deque(islice(learning(as_utf8(read_chunks(file.read))), _MAX_BLOCKS), maxlen=0)
 
 
-def learning(read: Callable[[int], bytes]) -> Callable[[int], bytes]:
-    """Return a function that reads the same, and learns the passwords in it."""
+def learning(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """Pass on the chunks of a text, and learn the passwords in them."""
     tail = b""
     position = 0
-
-    def read_and_learn(size: int) -> bytes:
-        nonlocal tail, position
-        data = read(size)
-        text = tail + data if position else next(as_utf8([data]), b"")
-        if data:
-            learn_passwords(text, may_be_text=position < _SEARCHED_FOR_TEXT)
-        tail = data[-_OVERLAP:]
-        position += len(data)
-        return data
-
-    return read_and_learn
+    for chunk in chunks:
+        learn_passwords(tail + chunk, may_be_text=position < _SEARCHED_FOR_TEXT)
+        tail = chunk[-_OVERLAP:]
+        position += len(chunk)
+        yield chunk
 
 
 def learn_passwords(data: bytes, *, may_be_text: bool = True) -> None:

@@ -21,7 +21,6 @@ from corotui.stack.logs.separators import is_filler, is_separator
 from corotui.stack.logs.text_input import (
     TextBlock,
     TextLine,
-    as_utf8,
     decode_line,
     join_lines,
     split_lines,
@@ -38,7 +37,7 @@ _BASE64 = regex(rb"(?im)^content-transfer-encoding: base64|^(?:[A-Za-z0-9+/]{60,
 _MONOTONIC = regex(rb"(?m)^\[ *[0-9]+\.[0-9]{6}\] ")
 _TIME_OF_DAY = regex(rb"[0-9]:[0-9]{2}:[0-9]{2}")
 _UNTIMED = regex(r"\[[0-9]{1,10}\] \S+ corosync ?[a-z]+ +\[")
-_TABLE_HEADER = regex(rb'(?:\xef\xbb\xbf)?"?[\w@. ]{1,40}"?(?:[,;\t]"?[\w@. ]{1,40}"?)+\r?\n')
+_TABLE_HEADER = regex(rb'"?[\w@. ]{1,40}"?(?:[,;\t]"?[\w@. ]{1,40}"?)+\r?\n')
 
 
 class TextForm(Enum):
@@ -54,7 +53,7 @@ class TextForm(Enum):
 
 
 class LogReader:
-    """Turns one file into blocks of ordinary log lines, and notes what could not be restored."""
+    """Turns one UTF-8 text into blocks of ordinary log lines, and notes what could not be restored."""
 
     def __init__(self, chunks: Iterable[bytes]) -> None:
         self.has_cut_lines = False
@@ -86,7 +85,7 @@ class LogReader:
 
     def blocks(self) -> Iterator[TextBlock]:
         """Yield the lines, each with the number at which it begins in the file. Raises InputLimitError."""
-        chunks = as_utf8(self._chunks)
+        chunks = iter(self._chunks)
         start = next(chunks, b"")
         self._start = start[:_FIRST_SAMPLE]
         chunks = chain([start], chunks)

@@ -10,17 +10,19 @@ from corotui.classes import dataclass
 from corotui.patterns import regex
 from corotui.stack.logs.formats import ParsedLine, parse_line
 from corotui.stack.logs.limits import MAX_WITHOUT_LINE_END, InputLimitError
+from corotui.strings import unicode_encoding
 
 BLOCK_SIZE = 1 << 20
 MAX_LINE_BYTES = 1 << 20
 """The most bytes that are kept of a line that continues in the next block. A web page can be a single line."""
 
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
+_INVALID_BYTES = "corotui.windows-1252"
+"""The name of the codec error handler for bytes that are not valid UTF-8."""
+_WINDOWS_1252 = {0xDC00 + byte: bytes([byte]).decode("cp1252", "replace") for byte in range(0x80, 0x100)}
+"""The character for each byte that "surrogateescape" has kept."""
+_ESCAPED_LETTER = regex(r"[\udc80-\udc90\udc95-\udc9f\udca1-\udcff]")
+"""The gaps are the typographic quotes and the no-break space, which all Windows code pages share."""
+_PATH = regex(r"""(?<=["'\udc91\udc93])/[^"'\udc92\udc94]*|(?<!\w)/[^\s\udc91-\udc94\udca0]*""")
 _TERMINAL_CODE = regex(rb"\x1b(?:\[[0-9;:?]{0,40}[A-Za-z]|\][^\x07\x1b\n]{0,400}(?:\x07|\x1b\\)|\(B)")
 _TYPOGRAPHY = tuple(
     (typographic.encode(), plain.encode())
@@ -59,12 +61,12 @@ def read_chunks(read: Callable[[int], bytes]) -> Iterator[bytes]:
 
 
 def text_blocks(chunks: Iterable[bytes]) -> Iterator[TextBlock]:
-    """Yield the lines of a text in blocks. LF, CRLF and CR end a line.
+    """Yield the lines of a UTF-8 text in blocks. LF, CRLF and CR end a line.
 
     Raises InputLimitError if the text has no line ends.
     """
     number = 1
-    for data in _whole_lines(as_utf8(chunks)):
+    for data in _whole_lines(chunks):
         cleaned = without_decoration(data)
         # After a reset, a file has NUL bytes in place of its last lines, and the next boot continues on the same line.
         parts = _NUL_RUN.split(cleaned, _MAX_NUL_RUNS) if b"\0" in cleaned else [cleaned]
@@ -109,35 +111,37 @@ def _joined(number: int, texts: list[str], step: int) -> TextBlock:
 
 
 def decode_line(data: bytes) -> str:
-    """Decode a line as UTF-8, or else as Windows-1252."""
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace").replace("\u00a0", " ")
+    """Return a line of UTF-8 as text."""
+    return data.decode("utf-8", _INVALID_BYTES)
 
 
 def as_utf8(chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """Convert UTF-16 and UTF-32 to UTF-8. Any other content is returned unchanged."""
+    """Yield the content of a file as valid UTF-8, without a byte order mark."""
     chunks = iter(chunks)
     first = next(chunks, b"")
-    encoding = _wide_encoding(first)
-    if encoding is None:
-        return chain([first], chunks)
-    return (text.encode() for text in codecs.iterdecode(chain([first], chunks), encoding, "replace"))
+    encoding = unicode_encoding(first)
+    errors = _INVALID_BYTES if encoding.startswith("utf-8") else "replace"
+    for text in codecs.iterdecode(chain([first], chunks), encoding, errors):
+        yield text.encode()
 
 
-def _wide_encoding(start: bytes) -> str | None:
-    """Recognize UTF-16, which PowerShell writes for `ssh node1 journalctl > file`, and UTF-32."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if start.startswith(mark):
-            return encoding
-    even = start[0:64:2]
-    odd = start[1:64:2]
-    if odd and all(even) and not any(odd):
-        return "utf-16-le"
-    if odd and all(odd) and not any(even):
-        return "utf-16-be"
-    return None
+def _invalid_bytes(error: UnicodeError) -> tuple[str, int]:
+    """Return the rest of a line that has invalid bytes, and the position of its end.
+
+    Those bytes are read as Windows-1252, which keeps the month names and the spaces of a log that Windows has saved.
+    That is a guess, and a guessed path could end up in a suggested command. So in a path they become U+FFFD.
+    """
+    assert isinstance(error, UnicodeDecodeError)
+    data = error.object
+    start = data.rfind(b"\n", 0, error.start) + 1
+    end = data.find(b"\n", error.start) + 1 or len(data)
+    before = data[start : error.start].decode("utf-8", "surrogateescape")
+    line = before + data[error.start : end].decode("utf-8", "surrogateescape")
+    line = _PATH.sub(lambda path: _ESCAPED_LETTER.sub("\ufffd", path[0]), line)
+    return line[len(before) :].translate(_WINDOWS_1252), end
+
+
+codecs.register_error(_INVALID_BYTES, _invalid_bytes)
 
 
 def _whole_lines(chunks: Iterable[bytes]) -> Iterator[bytes]:

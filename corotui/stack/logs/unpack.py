@@ -10,6 +10,7 @@ import time
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import IO, NamedTuple, cast
@@ -24,6 +25,7 @@ DAMAGE = (
     zipfile.BadZipFile,
     zlib.error,
     lzma.LZMAError,
+    zstd.ZstdError,
     EOFError,
     OSError,
     ValueError,
@@ -37,13 +39,14 @@ _HEAD = 512
 _MAX_READ = 8 << 20
 """Maximum size of one read from a tar archive, and of the headers of one file, which tarfile keeps in memory."""
 _MAX_PADDING = 1 << 20
-_MAX_XZ_MEMORY = 128 << 20  # `xz -9` needs 65 MiB
+_MAX_MEMORY_BITS = 27
+"""A decompressor may use 128 MiB. `xz -9` needs 65 MiB, and `zstd --ultra -22` and `zstd --long` need 128 MiB."""
 _GZIP = b"\x1f\x8b"
 _BZIP2 = regex(rb"BZh[1-9]")
 _XZ = b"\xfd7zXZ\0"
+_ZSTD = regex(rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18")  # pzstd begins with a skippable frame
 _ZIP = b"PK\3\4"
 _UNSUPPORTED = {
-    b"\x28\xb5\x2f\xfd": "it is compressed with zstd; decompress it with `zstd -d`",
     b"\x04\x22\x4d\x18": "it is compressed with lz4; decompress it with `lz4 -d`",
     b"7z\xbc\xaf\x27\x1c": "it is a 7z archive; unpack it with `7z x`",
     b"LPKSHHRH": "it is a binary journal; convert it with `journalctl --file FILE -o short-iso-precise`",
@@ -94,7 +97,7 @@ WalkItem = OpenFile | SymbolicLink | UnreadableFile
 
 def is_archive(start: bytes) -> bool:
     """True if the data is the start of a tar archive, a zip archive or a compressed file."""
-    return start.startswith((_GZIP, _XZ, _ZIP)) or bool(_BZIP2.match(start)) or _is_tar(start)
+    return start.startswith((_GZIP, _XZ, _ZIP)) or bool(_BZIP2.match(start) or _ZSTD.match(start)) or _is_tar(start)
 
 
 def describe_damage(error: Exception) -> str:
@@ -234,6 +237,8 @@ def _decompressor(head: bytes, content: _Stream) -> Read | None:
         return bz2.BZ2File(file).read1
     if head.startswith(_XZ):
         return _XzReader(content.read).read
+    if _ZSTD.match(head):
+        return zstd.ZstdFile(file, options={zstd.DecompressionParameter.window_log_max: _MAX_MEMORY_BITS}).read1
     return None
 
 
@@ -242,7 +247,7 @@ class _XzReader:
 
     def __init__(self, read: Read) -> None:
         self._read = read
-        self._decompressor = lzma.LZMADecompressor(memlimit=_MAX_XZ_MEMORY)
+        self._decompressor = lzma.LZMADecompressor(memlimit=1 << _MAX_MEMORY_BITS)
 
     def read(self, size: int) -> bytes:
         while True:
@@ -251,7 +256,7 @@ class _XzReader:
                 data = (self._decompressor.unused_data + self._read(1 << 16)).lstrip(b"\0")
                 if not data:
                     return b""
-                self._decompressor = lzma.LZMADecompressor(memlimit=_MAX_XZ_MEMORY)
+                self._decompressor = lzma.LZMADecompressor(memlimit=1 << _MAX_MEMORY_BITS)
             elif self._decompressor.needs_input and not (data := self._read(1 << 16)):
                 raise EOFError("the compressed data ends too early")
             if content := self._decompressor.decompress(data, size):

@@ -19,9 +19,20 @@ from corotui.patterns import regex
 from corotui.stack.messages.components import StackComponent, component_named_in, component_of
 
 _MAX_TEXT = 2000  # characters
+_MAX_PATH = 400  # characters
 _PATH = regex(
-    r"(?<![\w.:/-])/(?:etc|var|usr|dev|run|srv|opt|mnt|home|sys|proc|tmp|lib|data|root)(?:/[\w.@+:-]{1,100}){1,12}"
+    r"(?<![\w.:/-])/(?:etc|var|usr|dev|run|srv|opt|mnt|home|sys|proc|tmp|lib|data|root)(?:/[\w.@+:\ufffd-]+)+"
 )
+_PROGRAM = regex(r".*/s?bin/[^/]+")
+_SENTENCE_WORD = (
+    r"(?:an?|the|and|or|but|as|at|by|for|from|in|into|of|on|to|with|without|because|due|after|before|while|when"
+    r"|is|was|are|were|has|have|had|does|doesn|did|do|can|cannot|could|couldn|will|would|must|should|may|isn"
+    r"|not|no|already|still|exists|missing|busy|failed|fails|failure|error|errno|rc|returned|exited|timed|line"
+    r"|file|directory|device|permission)\b(?![/.-]\w)"
+)
+"""A word that follows a path in a sentence. Any other word can be the rest of a path that has a space."""
+_REST_OF_PATH = regex(rf"(?i)(?:/? (?!{_SENTENCE_WORD})[\w\ufffd][\w.@+/\ufffd-]*)+")
+_QUOTES = ('""', "''", "`'", "``", "[]")
 _ADDRESS = regex(r"(?<![\w.])(?:[0-9]{1,3}\.){3}[0-9]{1,3}(?![\w.]\w)")
 _CONF_OPTION = regex(
     r"\b(?:totem|quorum|nodelist|logging|system|nozzle|resources)(?:\.+\w+){1,5}|\b[a-z0-9]+(?:_[a-z0-9]+)+\b"
@@ -127,11 +138,8 @@ def _fits(clue: Clue, text: str, component: StackComponent | None, objects: Mapp
 
 def _objects(text: str, component: StackComponent | None) -> dict[str, str]:
     objects = {}
-    # A program can begin its message with its own path.
-    paths = [match[0] for match in _PATH.finditer(text) if match.start() or not match[0].endswith(":")]
-    paths = [path for path in paths if not path.rstrip(".:").endswith(_SOURCE_FILES)]
-    if paths:
-        objects["path"] = paths[0].rstrip(".:")
+    if path := _path(text):
+        objects["path"] = path
     if address := _ADDRESS.search(text):
         objects["address"] = address[0]
     for pattern, place in _OTHER_OPTIONS:
@@ -142,6 +150,25 @@ def _objects(text: str, component: StackComponent | None) -> dict[str, str]:
             if "." in name or options.find_by_name(name):
                 return objects | {"option": name, "place": "/etc/corosync/corosync.conf"}
     return objects
+
+
+def _path(text: str) -> str:
+    """Return the first path in a message, or "" if there is none or it is not certain."""
+    for match in _PATH.finditer(text):
+        path = match[0].rstrip(".:")
+        # A program can begin its message with its own path.
+        if path.endswith(_SOURCE_FILES) or (match.start() == 0 and match[0].endswith(":")):
+            continue
+        rest = _REST_OF_PATH.match(text, match.end())
+        has_ended = path != match[0] or _PROGRAM.fullmatch(path)  # arguments follow a program
+        if rest and not has_ended:
+            around = text[: match.start()][-1:] + text[rest.end() : rest.end() + 1]
+            if around not in _QUOTES:
+                return ""
+            path += rest[0]
+        # U+FFFD stands for a byte in an unknown encoding.
+        return "" if "\ufffd" in path or len(path) > _MAX_PATH else path
+    return ""
 
 
 @cache

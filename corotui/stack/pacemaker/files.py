@@ -4,7 +4,6 @@ The layouts come from Pacemaker's report.collector, crmsh's collect.py, the pace
 of supportconfig.
 """
 
-import codecs
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -19,7 +18,7 @@ from corotui.patterns import regex
 from corotui.stack.logs.limits import InputLimitError
 from corotui.stack.logs.parts import find_conf
 from corotui.stack.logs.restoring import joined, restored_lines
-from corotui.stack.logs.text_input import as_utf8
+from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, read_chunks
 from corotui.stack.logs.unpack import (
     DAMAGE,
     ArchivePlace,
@@ -49,7 +48,6 @@ _DAMAGE = {
     re.compile(r'="[^"]*<'): 'a value contains "<", which must be written as &lt;',
 }
 """What a line with an XML error can reveal about its cause."""
-_CHUNK = 1 << 20
 _EMPTY_CIB = b'<cib validate-with="pacemaker-3.7" admin_epoch="0" epoch="1" num_updates="0">%b<status/></cib>'
 
 
@@ -91,7 +89,7 @@ def find_cib(inputs: Sequence[str | tuple[str, BufferedReader]]) -> CibFile | No
     versions = set()
     partitions = set()
     for file in (file for source in inputs for file in _files(source)):
-        data = b"".join(as_utf8([_read(file)])).removeprefix(codecs.BOM_UTF8)
+        data = _read(file)
         is_conf = file.place.path.name == _CONF_FILE
         if conf := bounded_conf(data)[0] if is_conf else find_conf(data):
             confs.setdefault(is_conf, conf)
@@ -163,10 +161,10 @@ def _is_expected(place: ArchivePlace) -> bool:
 def _read(file: OpenFile) -> bytes:
     data = bytearray()
     try:
-        while chunk := file.read(_CHUNK):
+        for chunk in as_utf8(read_chunks(file.read)):
             data += chunk
-            is_first_chunk = len(data) - len(chunk) < _CHUNK <= len(data)
-            if is_first_chunk and not _is_expected(file.place) and b"<crm_config" not in next(as_utf8([bytes(data)])):
+            is_first_block = len(data) - len(chunk) < BLOCK_SIZE <= len(data)
+            if is_first_block and not _is_expected(file.place) and b"<crm_config" not in data:
                 return b""
             if len(data) > OUTPUT_LIMIT:
                 raise FileError(file.place.name, f"exceeds the limit of {OUTPUT_LIMIT >> 20} MiB for a CIB")
@@ -179,7 +177,7 @@ def _read(file: OpenFile) -> bytes:
 
 def _extract(name: str, data: bytes) -> Iterator[CibCopy]:
     """Yield the valid CIBs in a text, such as a ticket. Raises FileError if it has only invalid ones."""
-    text = _without_comments(data.decode("utf-8", "replace").encode())
+    text = _without_comments(data)
     documents = _documents(text)
     versions = set()
     may_be_restored = False

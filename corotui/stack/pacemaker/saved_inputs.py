@@ -22,7 +22,7 @@ from corotui.stack.pacemaker.values import parse_xml
 _NUMBERED = regex(r"(.*-)(\d{1,9})(\.bz2)")
 _MAX_PRECEDING = 10
 _MAX_UPDATES = 3  # changes of the configuration that follow each other too fast for a transition
-_ARCHIVE_SUFFIXES = frozenset({".tar", ".tgz", ".tbz", ".tbz2", ".txz", ".zip"})
+_ARCHIVE_SUFFIXES = frozenset({".tar", ".tgz", ".tbz", ".tbz2", ".txz", ".tzst", ".zip"})
 
 
 def input_name(path: str) -> str:

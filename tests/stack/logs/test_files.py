@@ -12,6 +12,7 @@ import textwrap
 import tracemalloc
 import zipfile
 from collections.abc import Callable, Mapping
+from compression import zstd
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path, PurePath
 from zoneinfo import ZoneInfo
@@ -88,6 +89,12 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "gzip": lambda text: gzip.compress(text.encode()),
     "bzip2": lambda text: bz2.compress(text.encode()),
     "xz in two streams": lambda text: lzma.compress(text[:99].encode()) + lzma.compress(text[99:].encode()),
+    "zstd in two frames": lambda text: zstd.compress(text[:99].encode()) + zstd.compress(text[99:].encode()),
+    "pzstd": lambda text: b"\x50\x2a\x4d\x18\4\0\0\0size" + zstd.compress(text.encode()),
+    "tar with zstd": lambda text: zstd.compress(gzip.decompress(archive({"logs/messages": text}))),
+    "Windows-1252": lambda text: text.replace(" ", "\u00a0").encode("cp1252"),
+    "one NUL byte first": lambda text: b"\0" + text.encode(),
+    "NUL bytes from copytruncate": lambda text: bytes(4097) + text.encode(),
     "zip": lambda text: zipped(text.encode()),
     "byte order mark": lambda text: text.encode("utf-8-sig"),
     "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),

@@ -24,7 +24,7 @@ from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.limits import InputLimitError
 from corotui.stack.logs.parser import phrases_of
 from corotui.stack.logs.parts import PartKind, split_parts
-from corotui.stack.logs.text_input import read_chunks, text_blocks
+from corotui.stack.logs.text_input import as_utf8, read_chunks, text_blocks
 from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
 
 _MAX_FILE = 4 << 20
@@ -167,7 +167,7 @@ def _read_log(log: OpenFile, wanted: str) -> tuple[str, ...]:
     """Return the last lines of a log that contain `wanted`, and the boots and starts of Pacemaker after the first."""
     word = wanted.encode()
     lines: deque[bytes] = deque(maxlen=_MAX_LINES)
-    for block in text_blocks(read_chunks(log.read)):
+    for block in text_blocks(as_utf8(read_chunks(log.read))):
         phrases = [phrase for phrase in _RESTART_PHRASES if phrase in block.data]
         for line in block.data.split(b"\n"):
             is_restart = phrases and lines and any(phrase in line for phrase in phrases)
@@ -194,7 +194,8 @@ def _add_file(node: ArchivedNode, kind: str, data: bytes) -> None:
     if kind == _CONF:
         node.conf = bounded_conf(data)[0]
         return
-    text = data.decode("utf-8", "replace")
+    data = b"".join(as_utf8([data]))
+    text = data.decode()
     if kind == _NAME:
         node.name = one_line(text.strip(), limit=64).partition(".")[0] or node.name
     elif kind == _STATUS:
