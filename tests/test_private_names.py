@@ -35,6 +35,7 @@ PRIVATE_NAMES = {
 }
 """The class or module that defines each name."""
 UNDOCUMENTED_NAMES = {
+    "detect_encoding": "json",
     "key_public_data": "asyncssh:SSHKeyPair",
     "render_update": "textual._compositor:Compositor",
     "sign_async": "asyncssh:SSHAgentKeyPair",

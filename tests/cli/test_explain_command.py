@@ -68,7 +68,7 @@ def test_log_summary_hides_routine_messages(monkeypatch: pytest.MonkeyPatch, run
     monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=io.BytesIO(LOG)))
     assert "Retransmit List: f2  (2 times)" in run("explain", "-").out
     assert "starting up" not in run.out
-    assert run.out.endswith(":\n    Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] \ufffd nobody knows this\n")
+    assert run.out.endswith(":\n    Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] ÿ nobody knows this\n")
     assert re.findall(r"\d+", run.err) == ["1", "4", "1", "1"]  # shown, lines, hidden, unrecognized
     assert "--all" in run.err
     document = run.json("explain", LOG.decode("latin-1"), "--all")
@@ -101,7 +101,7 @@ def test_log_is_read_with_any_line_endings(
     log = b"".join(line + ends[number % len(ends)] for number, line in enumerate(lines))
     monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=io.BytesIO(log)))
     assert run.json("explain", "-", "--all") == expected
-    assert run.json("explain", log.decode("utf-8", "replace"), "--all") == expected
+    assert run.json("explain", log.decode("cp1252"), "--all") == expected
 
 
 LOSS = [

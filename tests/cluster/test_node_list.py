@@ -155,3 +155,16 @@ PIECES = [*"[]{}:,;-=@#'\" \n./%a1", "..", "10.0.0.1", "::1", "[db]", "[db:vars]
 @given(st.lists(st.lists(st.sampled_from(PIECES), max_size=8).map("".join), max_size=4), st.booleans())
 def test_parser_raises_only_usage_error(arguments: list[str], prefer_separate: bool) -> None:
     assert_never_raises(partial(parse_node_list, prefer_separate=prefer_separate), arguments, allowed=UsageError)
+
+
+@pytest.mark.parametrize(
+    "text", ["db1 primary\ndb2 standby", "db1,berlin\ndb2,paris", "db1\tMaster\ndb2", "db1 primary db2 standby"]
+)
+def test_node_list_with_a_second_column_is_refused(text: str) -> None:
+    with pytest.raises(UsageError, match="describes the node before it"):
+        parse_node_list([text])
+
+
+@pytest.mark.parametrize("text", ["db1 db2\ndb3 db4", "primary standby", "primary\nstandby", "db1 db2 standby"])
+def test_node_list_without_a_second_column_is_accepted(text: str) -> None:
+    assert [entry.node.name for entry in parse_node_list([text]).entries] == text.split()

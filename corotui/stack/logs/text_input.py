@@ -3,7 +3,6 @@
 import codecs
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
-from itertools import chain
 from typing import NamedTuple
 
 from corotui.classes import dataclass
@@ -118,11 +117,15 @@ def decode_line(data: bytes) -> str:
 def as_utf8(chunks: Iterable[bytes]) -> Iterator[bytes]:
     """Yield the content of a file as valid UTF-8, without a byte order mark."""
     chunks = iter(chunks)
-    first = next(chunks, b"")
-    encoding = unicode_encoding(first)
-    errors = _INVALID_BYTES if encoding.startswith("utf-8") else "replace"
-    for text in codecs.iterdecode(chain([first], chunks), encoding, errors):
-        yield text.encode()
+    chunk = next(chunks, b"")
+    encoding = unicode_encoding(chunk)
+    decoder = codecs.getincrementaldecoder(encoding)(_INVALID_BYTES if encoding.startswith("utf-8") else "replace")
+    while chunk:
+        if chunk := decoder.decode(chunk).encode():
+            yield chunk
+        chunk = next(chunks, b"")
+    if rest := decoder.decode(b"", final=True):
+        yield rest.encode()
 
 
 def _invalid_bytes(error: UnicodeError) -> tuple[str, int]:

@@ -25,7 +25,7 @@ _PATH = regex(
 )
 _PROGRAM = regex(r".*/s?bin/[^/]+")
 _SENTENCE_WORD = (
-    r"(?:an?|the|and|or|but|as|at|by|for|from|in|into|of|on|to|with|without|because|due|after|before|while|when"
+    r"(?:an?|the|and|or|but|as|at|by|for|from|in|into|of|on|to|with|without|because|due|after|before|while|when|if"
     r"|is|was|are|were|has|have|had|does|doesn|did|do|can|cannot|could|couldn|will|would|must|should|may|isn"
     r"|not|no|already|still|exists|missing|busy|failed|fails|failure|error|errno|rc|returned|exited|timed|line"
     r"|file|directory|device|permission)\b(?![/.-]\w)"

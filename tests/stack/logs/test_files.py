@@ -91,7 +91,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "xz in two streams": lambda text: lzma.compress(text[:99].encode()) + lzma.compress(text[99:].encode()),
     "zstd in two frames": lambda text: zstd.compress(text[:99].encode()) + zstd.compress(text[99:].encode()),
     "pzstd": lambda text: b"\x50\x2a\x4d\x18\4\0\0\0size" + zstd.compress(text.encode()),
-    "tar with zstd": lambda text: zstd.compress(gzip.decompress(archive({"logs/messages": text}))),
+    "tar with zstd": lambda text: archive({"logs/messages": text}, "w:zst"),
     "Windows-1252": lambda text: text.replace(" ", "\u00a0").encode("cp1252"),
     "one NUL byte first": lambda text: b"\0" + text.encode(),
     "NUL bytes from copytruncate": lambda text: bytes(4097) + text.encode(),
