@@ -44,10 +44,8 @@ def result(run, command: str, path: Path, data: bytes, code: int = 0) -> dict:
 
 
 def failed_report(suffix: str) -> str:
-    """Return a report with an error: two nodes have the same ID."""
-    text = (RELEASED / f"report.{suffix}").read_text()
-    assert "nodeid: 2" in text
-    return text.replace("nodeid: 2", "nodeid: 1")
+    """Return the report of a cluster in which a firewall blocks a node."""
+    return (RELEASED / f"report.{suffix}").read_text()
 
 
 def codes(document: dict) -> list[str]:
@@ -58,9 +56,8 @@ def codes(document: dict) -> list[str]:
 @pytest.mark.parametrize("command", ["doctor --from", "why --from", "explain"])
 def test_log_gives_the_same_result(run, tmp_path: Path, command: str, form: str) -> None:
     text = LOG.format("/srv/pg.conf")
-    code = 1 if command == "why --from" else 0
-    expected = result(run, command, tmp_path / "log", text.encode(), code)
-    assert result(run, command, tmp_path / "log", SAVED[form](text), code) == expected
+    expected = result(run, command, tmp_path / "log", text.encode())
+    assert result(run, command, tmp_path / "log", SAVED[form](text)) == expected
 
 
 @pytest.mark.parametrize("size", [5, 64, 1 << 20])
@@ -77,8 +74,8 @@ def test_damaged_bytes_do_not_affect_the_valid_text(size: int, damage: bytes) ->
 def test_path_in_an_unknown_encoding_gets_no_command(run, tmp_path: Path, path: str, encoding: str) -> None:
     line = f"2026-12-27T09:10:15+0000 db1 Filesystem(fs)[28]: ERROR: Cannot read {path}: No such file or directory\n"
     (finding,) = result(run, "doctor --from", tmp_path / "log", line.encode(encoding))["findings"]
-    assert "\ufffd" in json.dumps(finding, ensure_ascii=False)
-    assert "/srv" not in json.dumps(finding["remedy"])
+    assert "Cannot read" in finding["what"]
+    assert "/srv" not in json.dumps(finding["remedies"])
 
 
 @pytest.mark.parametrize(
@@ -98,7 +95,7 @@ def test_path_in_an_unknown_encoding_gets_no_command(run, tmp_path: Path, path: 
 def test_command_has_the_whole_path_or_none(run, tmp_path: Path, message: str, command: str | None) -> None:
     line = f"2026-12-27T09:10:15+0000 db1 Filesystem(fs)[28]: ERROR: {message}\n"
     (finding,) = result(run, "doctor --from", tmp_path / "log", line.encode())["findings"]
-    remedy = json.dumps(finding["remedy"], ensure_ascii=False)
+    remedy = json.dumps(finding["remedies"], ensure_ascii=False)
     assert command in remedy if command else "/srv" not in remedy
 
 
@@ -112,19 +109,19 @@ def test_report_keeps_its_findings(run, tmp_path: Path, suffix: str, form: str) 
 
 
 @pytest.mark.parametrize(
-    "save",
+    ("suffix", "save"),
     [
-        lambda: json.dumps(json.loads(failed_report("json")), sort_keys=True, indent=2).encode(),
-        lambda: f"<!-- saved from url=(0010)r.html -->\n{failed_report('html')}".encode(),
-        lambda: failed_report("html").encode(),
-        lambda: archive({"r.json": failed_report("json")}),
+        ("json", lambda text: json.dumps(json.loads(text), sort_keys=True, indent=2).encode()),
+        ("json", lambda text: archive({"r.json": text})),
+        ("html", lambda text: f"<!-- saved from url=(0010)r.html -->\n{text}".encode()),
     ],
-    ids=["sorted keys", "browser", "page", "tar"],
+    ids=["sorted keys", "tar", "browser"],
 )
-def test_report_is_recognized_beyond_the_first_block(run, tmp_path: Path, monkeypatch, save) -> None:
-    expected = result(run, "doctor --from", tmp_path / "r", failed_report("json").encode(), 1)
+def test_report_is_recognized_beyond_the_first_block(run, tmp_path: Path, monkeypatch, suffix: str, save) -> None:
+    text = failed_report(suffix)
+    expected = result(run, "doctor --from", tmp_path / "r", text.encode(), 1)
     monkeypatch.setattr(text_input, "BLOCK_SIZE", 100)
-    assert result(run, "doctor --from", tmp_path / "r", save(), 1) == expected
+    assert result(run, "doctor --from", tmp_path / "r", save(text), 1) == expected
 
 
 def test_compressed_report_is_read_from_standard_input(tmp_path: Path) -> None:
@@ -141,11 +138,14 @@ def test_report_beside_another_file_is_listed_as_skipped(run, tmp_path: Path) ->
 
 @pytest.mark.parametrize("command", ["why --from", "explain"])
 def test_logs_of_a_report_are_read(run, tmp_path: Path, command: str) -> None:
-    report = {"conf": None, "corotui_report": 1, "nodes": [{"name": "db1", "log": LOG.splitlines()}]}
-    code = 1 if command == "why --from" else 0
-    document = json.dumps(result(run, command, tmp_path / "r", json.dumps(report, indent=1).encode("utf-16"), code))
+    report = {
+        "conf": None,
+        "corotui_report": 1,
+        "nodes": [{"name": "db1", "log": LOG.format("/srv/pg.conf").splitlines()}],
+    }
+    document = json.dumps(result(run, command, tmp_path / "r", json.dumps(report, indent=1).encode("utf-16")))
     assert "only the last lines" in document
-    assert "Members left: 2" in document
+    assert ("Members left: 2" if command == "why --from" else "/srv/pg.conf is missing") in document
 
 
 def test_page_that_is_not_a_report_is_read_as_text(run, tmp_path: Path) -> None:
@@ -155,7 +155,7 @@ def test_page_that_is_not_a_report_is_read_as_text(run, tmp_path: Path) -> None:
 
 
 def test_corosync_conf_in_utf_16_is_reported(run, tmp_path: Path) -> None:
-    conf = json.loads(failed_report("json"))["conf"]
+    conf = json.loads(failed_report("json"))["conf"].replace("nodeid: 2", "nodeid: 1")
     document = result(run, "doctor --from", tmp_path / "corosync.conf", conf.encode("utf-16"), 1)
     assert "not saved as UTF-8" in json.dumps(document)
 

@@ -31,7 +31,8 @@ _SENTENCE_WORD = (
     r"|file|directory|device|permission)\b(?![/.-]\w)"
 )
 """A word that follows a path in a sentence. Any other word can be the rest of a path that has a space."""
-_REST_OF_PATH = regex(rf"(?i)(?:/? (?!{_SENTENCE_WORD})[\w\ufffd][\w.@+/\ufffd-]*)+")
+_LETTER = r"\w\xa1-\xff\ufffd"  # a letter in another encoding can have become a symbol of Latin-1
+_REST_OF_PATH = regex(rf"(?i)(?:/? (?!{_SENTENCE_WORD})[{_LETTER}][{_LETTER}.@+/-]*)+")
 _QUOTES = ('""', "''", "`'", "``", "[]")
 _ADDRESS = regex(r"(?<![\w.])(?:[0-9]{1,3}\.){3}[0-9]{1,3}(?![\w.]\w)")
 _CONF_OPTION = regex(
