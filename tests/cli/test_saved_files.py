@@ -112,10 +112,11 @@ def test_report_keeps_its_findings(run, tmp_path: Path, suffix: str, form: str) 
     ("suffix", "save"),
     [
         ("json", lambda text: json.dumps(json.loads(text), sort_keys=True, indent=2).encode()),
+        ("json", lambda text: f"```json\n{text}\n```\n".encode()),
         ("json", lambda text: archive({"r.json": text})),
         ("html", lambda text: f"<!-- saved from url=(0010)r.html -->\n{text}".encode()),
     ],
-    ids=["sorted keys", "tar", "browser"],
+    ids=["sorted keys", "code block", "tar", "browser"],
 )
 def test_report_is_recognized_beyond_the_first_block(run, tmp_path: Path, monkeypatch, suffix: str, save) -> None:
     text = failed_report(suffix)

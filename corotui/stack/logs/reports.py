@@ -12,11 +12,13 @@ MAX_BYTES = 256 << 20
 """The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
 LOGS_ARE_PARTIAL = "a corotui report has only the last lines of corosync's log; the rest is missing"
 
-_JSON_START = regex(rb"\s*\{")
+_TITLE = rb"(?:[^\n{]{0,200}\n){0,3}?\s*+"
+"""What can precede a pasted report, such as a shell prompt or the fence of a code block."""
+_JSON_START = regex(_TITLE + rb"\{")
 _KEY = regex(rb'"corotui_report"\s*:')
 _SEARCHED_FOR_KEY = 4 << 20
 """The key is the first one. If the keys were sorted, only the changes, the node list and corosync.conf precede it."""
-_PAGE_START = regex(rb"(?i)\s*(?:<!--[^>]{0,2000}>\s*)?<(?:!doctype\s+html|html)\b")  # browsers add a comment
+_PAGE_START = regex(_TITLE + rb"(?i:<!doctype\s+html|<html)\b")
 _DATA_START = regex(rb"""<script\b[^<>]{0,100}\bid=["']?corotui-report\b[^<>]{0,100}>""")
 _OVERLAP = 256  # bytes
 
@@ -67,7 +69,9 @@ def _until_damage(chunks: Iterable[bytes], error: Exception) -> Iterator[bytes]:
 
 def load_report(data: bytes) -> Any:
     """Return the JSON document of a report, or of the page that embeds it. Raises ValueError or RecursionError."""
-    if not _JSON_START.match(data) and (script := _DATA_START.search(data)):
+    if start := _JSON_START.match(data):
+        data = data[start.end() - 1 : data.rfind(b"}") + 1]
+    elif script := _DATA_START.search(data):
         data = data[script.end() :].partition(b"</script>")[0]
     return json.loads(data)
 
