@@ -23,7 +23,7 @@ _DATA_START = regex(rb"""<script\b[^<>]{0,100}\bid=["']?corotui-report\b[^<>]{0,
 _OVERLAP = 256  # bytes
 
 
-class ReportLog(NamedTuple):
+class ReportedLog(NamedTuple):
     """A log of one node in a report."""
 
     node: str
@@ -76,7 +76,7 @@ def load_report(data: bytes) -> Any:
     return json.loads(data)
 
 
-def report_contents(data: bytes) -> tuple[bytes, list[ReportLog]]:
+def report_contents(data: bytes) -> tuple[bytes, list[ReportedLog]]:
     """Return the corosync.conf and the logs in a report. Both are empty if the report is damaged."""
     logs = []
     try:
@@ -84,7 +84,7 @@ def report_contents(data: bytes) -> tuple[bytes, list[ReportLog]]:
         for node in report["nodes"]:
             for kind in ("journal", "log"):
                 text = "\n".join(node.get(kind, ())).encode("utf-8", "replace")
-                logs.append(ReportLog(str(node["name"]), f"{node['name']}/{kind}", text))
+                logs.append(ReportedLog(str(node["name"]), f"{node['name']}/{kind}", text))
         return (report["conf"] or "").encode("latin-1", "replace"), logs
     except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return b"", []
