@@ -27,7 +27,7 @@ from tests.support.nodes.ring_setup import wait_for_members
 
 _PROGRAM = "/usr/bin/sqlite3"
 _REAL = "/usr/lib/sqlite3.real"
-_COPIES = "/var/lib/pve-cluster/backup/corotui-*.db"
+_COPIES = "/var/lib/pve-cluster/backup/corotui/corotui-*.db"
 _OVERRIDE = ("--allow-finding", "pmxcfs-diverged")
 _REPAIR = f"[ ! -e {_REAL} ] || mv {_REAL} {_PROGRAM}"
 _SAVED_GUESTS = f"""

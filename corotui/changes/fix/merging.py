@@ -3,10 +3,15 @@
 from collections.abc import Sequence
 from functools import partial
 
-from corotui.changes.config.proxmox.database import backup_remedy, merge_of, refuse_merge, warn_of_merge
+from corotui.changes.config.proxmox.database import (
+    backup_remedy,
+    describe_unseen,
+    merge_of,
+    refuse_merge,
+    warn_of_merge,
+)
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Remedy
-from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.advise.safe_steps import may_reconnect
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.snapshot import take_snapshot
@@ -53,9 +58,6 @@ async def protect_merge(remedies: Sequence[Remedy], shells: Shells, key_path: st
     if not merge.is_split and not unseen:
         return MergeProtection()
     warnings = list(warn_of_merge(merge))
-    if unseen:  # it is usually off, and must not prevent the repair of the others
-        warnings.append(
-            f"The /etc/pve of {format_list(unseen, most=4)} cannot be read or saved. A node that has had quorum on "
-            "its own can overwrite the members' files when it joins."
-        )
+    if unseen:
+        warnings.append(describe_unseen(unseen))
     return MergeProtection(tuple(map(backup_remedy, merge.backups)), tuple(refuse_merge(merge)), tuple(warnings))

@@ -102,6 +102,8 @@ def _describe_guests(cycle: NodeCycle) -> str:
     moves = describe_guest_moves(cycle.guests) or "no guest is running"
     if cycle.keeps_standby:
         return f"{moves}; stays in maintenance mode"
+    if cycle.staying_away:
+        return f"{moves}; after the reboot, HA may not move {format_list(cycle.staying_away, most=MAX_NAMES)} back"
     return f"{moves}; after the reboot, HA moves each guest back" if cycle.guests else moves
 
 

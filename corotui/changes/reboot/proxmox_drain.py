@@ -8,7 +8,9 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
+from corotui.changes.reboot.proxmox_placement import Placement
 from corotui.changes.reboot.proxmox_plan import is_set_aside
+from corotui.changes.reboot.proxmox_rules import read_rules
 from corotui.changes.reboot.proxmox_state import (
     HaView,
     containers_of,
@@ -67,6 +69,7 @@ class MaintenanceDrain:
         self._node = cycle.node
         self._shell = run.shell(cycle.node)
         self._pause = HaPause(PauseMethod.MAINTENANCE, (cycle.ha_name,))
+        self._leaving = cycle.guests
         self._watch = MigrationWatch()
 
     async def has_ended(self) -> bool:
@@ -83,6 +86,7 @@ class MaintenanceDrain:
         cycle = self._cycle
         running = await read_running_guests(self._shell)
         ha = await read_ha(self._shell)
+        self._leaving = ha.local  # the plan also has the guests that might have come from an earlier node
         if others := [name for name in running if name not in ha.local]:
             return f"{self._node} runs {list_guests(others)}, which HA would not move"
         if not cycle.ha_name:
@@ -93,7 +97,11 @@ class MaintenanceDrain:
             return f"the maintenance mode of {self._node} was switched after the plan was made"
         if containers := [name for name in containers_of(ha.local) if name not in cycle.guests]:
             return f"HA would restart {list_guests(containers)}, which the plan did not announce"
-        return ha.describe_unsettled()
+        if unsettled := ha.describe_unsettled():
+            return unsettled
+        # The rules may have changed, and only now is it known where HA has put the guests of the earlier nodes.
+        rules = await read_rules(self._shell, ha.node.known_nodes)
+        return Placement(ha, rules, ha.node.online_nodes).evacuate(cycle.ha_name).obstacle
 
     async def empty(self) -> str:
         cycle = self._cycle
@@ -107,7 +115,7 @@ class MaintenanceDrain:
             await self._run.until(f"the guests to leave {self._node}", MIGRATION_LIMIT, self._find_remaining)
         except WorkError as error:
             raise as_surprise(error) from None
-        return f"moved {list_guests(cycle.guests)}" if cycle.guests else "no guest had to move"
+        return f"moved {list_guests(self._leaving)}" if self._leaving else "no guest had to move"
 
     async def _request(self, lines: Sequence[str]) -> None:
         """Queue a request, and wait until the master has taken it. Until then, the status files are misleading."""

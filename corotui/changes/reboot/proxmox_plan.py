@@ -3,8 +3,11 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.changes.reboot.proxmox_placement import Placement
+from corotui.changes.reboot.proxmox_rules import HaRules, read_rules
 from corotui.changes.reboot.proxmox_state import HaView, containers_of, list_guests, read_ha, read_running_guests
 from corotui.classes import dataclass
+from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.cycle.model import NodeCycle
@@ -16,6 +19,7 @@ CEPH = "proxmox-ceph"
 GUESTS = "proxmox-guests"
 HA = "proxmox-ha"
 _SEE_STATUS = "Run `ha-manager status` on a node for details."
+_CHANGE_RULE = "Change the rule, or stop each of these guests with `ha-manager set GUEST --state stopped`."
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +62,17 @@ async def plan_guests(cycles: Sequence[NodeCycle], names: Sequence[str], shells:
     results.raise_all()
     if unknown := tuple(result for result in results.ok.values() if isinstance(result, Refusal)):
         return GuestPlan(tuple(cycles), unknown)
-    return with_guests(cycles, {name: found for name, found in results.ok.items() if isinstance(found, NodeGuests)})
+    surveys = {name: found for name, found in results.ok.items() if isinstance(found, NodeGuests)}
+    ha = surveys[chosen[0]].ha
+    try:
+        rules = await read_rules(shells.shell(chosen[0]), ha.node.known_nodes) if ha.has_guests else HaRules()
+    except WorkError as error:
+        what = f"The affinity rules of HA are unknown. {error.what.rstrip('.')}."
+        return GuestPlan(tuple(cycles), (Refusal(HA, what, chosen[0], "Check the files in /etc/pve/ha on the node."),))
+    return with_guests(cycles, surveys, rules)
 
 
-def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests]) -> GuestPlan:
+def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests], rules: HaRules) -> GuestPlan:
     """Return the cycles with their guests, in the order of their reboots. Pure."""
     planned = []
     refusals = list(_refuse_ha(surveys))
@@ -83,7 +94,16 @@ def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests]) 
         return bool(cycle.guests), is_master
 
     planned.sort(key=rank)
-    return GuestPlan(tuple(planned), tuple(refusals), tuple(_warnings(planned)))
+    available = [survey.ha.node.name for survey in surveys.values() if not is_set_aside(survey.ha)]
+    placement = Placement(next(iter(surveys.values())).ha, rules, available)
+    for index, cycle in enumerate(planned):
+        if not cycle.ha_name:
+            continue
+        evacuation = placement.evacuate(cycle.ha_name)
+        planned[index] = replace(cycle, guests=evacuation.guests, staying_away=evacuation.staying_away)
+        if evacuation.obstacle:
+            refusals.append(Refusal(HA, f"{evacuation.obstacle}.", cycle.node, _CHANGE_RULE))
+    return GuestPlan(tuple(planned), tuple(refusals), tuple(_warnings(planned, rules)))
 
 
 def is_set_aside(ha: HaView) -> bool:
@@ -134,9 +154,21 @@ def _refuse_ceph(node: str, ceph: CephAnswer) -> Iterator[Refusal]:
         yield Refusal(CEPH, what, node, next_step, Override.FINDING)
 
 
-def _warnings(cycles: Sequence[NodeCycle]) -> Iterator[str]:
-    if containers := [name for cycle in cycles for name in containers_of(cycle.guests)]:
+def _warnings(cycles: Sequence[NodeCycle], rules: HaRules) -> Iterator[str]:
+    containers = dict.fromkeys(name for cycle in cycles for name in containers_of(cycle.guests))
+    staying_away = {name for cycle in cycles for name in cycle.staying_away}
+    if returning := [name for name in containers if name not in staying_away]:
         yield (
-            f"Containers cannot migrate live. HA will restart {list_guests(containers)} on another node, and "
+            f"Containers cannot migrate live. HA will restart {list_guests(returning)} on another node, and "
             "again on the original node after its reboot."
+        )
+    if wandering := [name for name in containers if name in staying_away]:
+        yield (
+            f"Containers cannot migrate live. HA will restart {list_guests(wandering)} on another node, and again "
+            "whenever that node is rebooted."
+        )
+    if rules.unknown:
+        yield (
+            f"corotui cannot evaluate {format_list(rules.unknown, most=4)} of HA. If HA does not move a guest, the "
+            "run stops before it reboots that node."
         )

@@ -316,7 +316,7 @@ def _remaining_steps(
         yield "wait for the command if it is still running"
     yield "check that it can run services" if stays else "bring it back into the cluster"
     if cycle.ha_name and current.is_drained:
-        yield "end its maintenance mode, so that HA moves its guests back"
+        yield "end its maintenance mode, so that HA can move its guests back"
     if cycle.returning:
         yield describe_moves(cycle.returning)
 

@@ -58,6 +58,8 @@ def describe_end(end: RebootEnd) -> Outcome:
             sentences.append(f"It is unknown whether the outage of {format_list(unknown, most=MAX_NAMES)} has ended.")
         if any(cycle.guests for cycle in record.cycles):
             sentences.append("Outages of guests are not measured.")
+        if any(cycle.runs_ceph for cycle in record.cycles):
+            sentences.append("Ceph may still be recovering. Check `ceph status` before you stop another node.")
         if end.is_undo and down:
             outages_left = (Deviation(DeviationKind.SERVICE_DOWN, name) for name in down)
             deviations = tuple(dict.fromkeys((*end.deviations, *outages_left)))

@@ -94,6 +94,10 @@ class ProxmoxHa:
     """True if pve-ha-lrm is active and keeps its status file up to date."""
     is_lrm_armed: bool = False
     """True if pve-ha-lrm holds the watchdog. Unlike `is_armed`, this ignores the master's watchdog."""
+    known_nodes: tuple[str, ...] = ()
+    """All nodes that the master lists."""
+    online_nodes: tuple[str, ...] = ()
+    """The nodes on which the master would place guests."""
 
 
 async def fetch_proxmox(shell: Shell, purpose: Purpose = Purpose.WORK) -> ProxmoxHa | None:
@@ -116,6 +120,7 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
         has_resources=not isinstance(resources, Absent),
         is_read_only=pmxcfs is not None and pmxcfs.state is PmxcfsState.READ_ONLY,
     )
+    node_states = as_object(status.manager.get("node_status"))
     return ProxmoxHa(
         is_armed="Watchdog" in values or status.is_node_armed or status.is_master_armed,
         arm_state=status.arm_state,
@@ -129,6 +134,8 @@ def parse_proxmox(sections: Mapping[str, OutputSection]) -> ProxmoxHa | None:
         is_online=status.entry_in("node_status") == "online",
         is_lrm_running=status.is_lrm_running,
         is_lrm_armed=status.is_node_armed,
+        known_nodes=tuple(node_states),
+        online_nodes=tuple(name for name, state in node_states.items() if state == "online"),
     )
 
 

@@ -5,8 +5,11 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN, StackRisk
+from corotui.diagnosis.resets.dlm import unaccounted_lockspaces
 from corotui.diagnosis.resets.model import Stack, StackQuery
+from corotui.diagnosis.resets.resets import predict_resets
 from corotui.diagnosis.resets.transition import Transition
+from corotui.stack.pacemaker.cib import Cib
 
 _NEEDS_MEMBERSHIP = (StackQuery.STATUS, StackQuery.NODE_NAME)
 
@@ -33,6 +36,7 @@ def stack_unknowns(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
     cib = stack.cib
     if cib is None:
         return
+    yield from _unknown_lockspaces(stack, cib, transition)
     if cib.undecided_options:
         yield unknown_impact(
             f"{format_list(cib.undecided_options)} depends on a rule that corotui cannot evaluate",
@@ -45,6 +49,28 @@ def stack_unknowns(stack: Stack, transition: Transition) -> Iterator[StackRisk]:
             "Pacemaker has not elected a designated controller (DC), so it does not know where resources run",
             "Wait until `crm_mon --one-shot` shows a DC, which usually takes 20 s.",
         )
+
+
+def _unknown_lockspaces(stack: Stack, cib: Cib, transition: Transition) -> Iterator[StackRisk]:
+    """Pacemaker cannot stop DLM while a lockspace remains, and fences a node on which a stop fails."""
+    unaccounted = {}
+    for name in transition.stopping:
+        node = stack.of(name)
+        if lockspaces := unaccounted_lockspaces(node.lockspaces, node.resources, cib):
+            unaccounted[name] = lockspaces
+    if not unaccounted:
+        return
+    announced = {reset.node for reset in predict_resets(stack, transition)}
+    names = [name for name in unaccounted if name not in announced]
+    if not names:
+        return
+    lockspaces = sorted({lockspace for name in names for lockspace in unaccounted[name]})
+    yield unknown_impact(
+        f"Pacemaker's resources do not account for every DLM lockspace ({format_list(lockspaces, most=MAX_NAMES)}) "
+        f"on {format_list(names, most=MAX_NAMES)}, and a node that keeps one is fenced",
+        f"Compare `dlm_tool ls` and `findmnt -t gfs2,ocfs2` on {names[0]} with the resources. Unmount or stop what "
+        "Pacemaker does not manage.",
+    )
 
 
 def _is_new(name: str, transition: Transition) -> bool:

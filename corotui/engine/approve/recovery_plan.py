@@ -13,6 +13,7 @@ from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.expectation import Expectation
 from corotui.engine.predict.impact import NO_IMPACT, Impact
 from corotui.engine.record.takeover import Takeover
+from corotui.stack.facts.pmxcfs import COPY_DAYS
 
 
 class RecoveryAction(StrEnum):
@@ -98,7 +99,8 @@ class RecoveryPlan:
             return (f"{self.title} was interrupted.", *self.sentences)
         sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
         if self.backups:
-            sentence += f" First save the database of /etc/pve on {format_list(self.backups, most=4)}."
+            nodes = format_list(self.backups, most=4)
+            sentence += f" First save the database of /etc/pve for {COPY_DAYS} days on {nodes}."
         if self.failed_resources:
             halt = (
                 f"An instance of {format_list(self.failed_resources)} has stopped or was demoted since then. corotui "

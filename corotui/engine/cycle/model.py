@@ -44,7 +44,9 @@ class NodeCycle:
     ha_name: str = ""
     """The name under which the node is put in maintenance mode, or "" if Proxmox HA has no guests."""
     guests: tuple[str, ...] = ()
-    """The guests that Proxmox HA moves away and back, such as "vm:101"."""
+    """The guests that Proxmox HA moves away, such as "vm:101"."""
+    staying_away: tuple[str, ...] = ()
+    """Those of the guests that HA may not move back."""
     runs_ceph: bool = False
     ignored_ceph: tuple[str, ...] = ()
     """The kinds of Ceph daemon, such as "mds", that the operator lets stop although Ceph did not agree in the plan."""

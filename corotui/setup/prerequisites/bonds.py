@@ -17,7 +17,16 @@ def bond_findings(facts: Mapping[str, NodeFacts], ring_addresses: Collection[str
     for node, node_facts in facts.items():
         if PROXMOX not in node_facts.managers:
             continue
-        for bond in _bonds_in_use(node_facts, ring_addresses):
+        layers = _layers_in_use(node_facts, ring_addresses)
+        switch = next((layer for layer in layers if layer.kind == "openvswitch"), None)
+        # The kernel shows the members of such a bond only as ports of the switch.
+        if switch is not None and len(stack_of(node_facts).wires(switch.name)) > 1:
+            what = f"corosync on {node} uses {switch.name} of Open vSwitch, whose bonds were not checked."
+            why = "Run `ovs-appctl bond/show` there. Use active-backup, or LACP with the fast rate."
+            yield Finding(Severity.INFO, "bond-mode", what, node=node, why=why, basis=SEEN)
+        for bond in layers:
+            if not bond.bond_mode:
+                continue
             if bond.bond_mode in _BALANCING_MODES:
                 what = f"corosync on {node} uses {bond.name}, a bond in {bond.bond_mode} mode."
                 why = (
@@ -34,11 +43,11 @@ def bond_findings(facts: Mapping[str, NodeFacts], ring_addresses: Collection[str
                 yield Finding(Severity.WARNING, "bond-lacp-slow", what, node=node, why=why, basis=SEEN)
 
 
-def _bonds_in_use(facts: NodeFacts, ring_addresses: Collection[str]) -> list[Interface]:
-    """Return the bonds that have one of the addresses, or lie below an interface that has one."""
+def _layers_in_use(facts: NodeFacts, ring_addresses: Collection[str]) -> list[Interface]:
+    """Return the interfaces that have one of the addresses, and those below them."""
     used = {parse_address(text) for text in ring_addresses}
     used |= {address for name in ring_addresses for address in facts.resolves.get(name, ())}
     stack = stack_of(facts)
     tops = [interface.name for interface, address in facts.addresses() if address.ip in used]
     names = dict.fromkeys(name for top in tops for name in stack.layers(top))
-    return [stack.by_name[name] for name in names if stack.by_name[name].bond_mode]
+    return [stack.by_name[name] for name in names]

@@ -173,6 +173,20 @@ pmxcfs_stored_guests() {
         and top.name = 'nodes' and kind.name in ('qemu-server', 'lxc', 'openvz') and file.name glob '[1-9]*.conf'"
 }
 
+# pmxcfs_stored_files: print "VERSION WRITER CHECKSUM" for each file in the database, as JSON. The checksum includes the
+# key of the cluster's CA, or else a random one, so that it cannot be used to guess a password.
+pmxcfs_stored_files() {
+    pmxcfs_query "with recursive
+        secret(value) as materialized (select coalesce((select file.data from tree file, tree top
+            where file.name = 'pve-root-ca.key' and file.parent = top.inode and top.name = 'priv' and top.parent = 0),
+            hex(randomblob(32)))),
+        entry(inode, path) as (select inode, name from tree where parent = 0 and inode != 0
+            union all select tree.inode, path || '/' || name from tree, entry where parent = entry.inode limit 100000)
+        select json_group_object(path,
+            version || ' ' || writer || ' ' || substr(hex(sha3(value || coalesce(data, ''))), 1, 12))
+        from entry, tree, secret where tree.inode = entry.inode and type = 8"
+}
+
 # pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
 # counts the writes to the database (pve-cluster 9.1, memdb.c). Unlike the state, this changes with every write.
 pmxcfs_contents() {
@@ -181,6 +195,10 @@ pmxcfs_contents() {
         echo no-database
     else
         writes=$(pmxcfs_query 'select version from tree where inode = 0') || code=$? writes=
+        found=
+        [ -z "$writes" ] || found=$(pmxcfs_stored_files) || found=
+        [ "${#found}" -le 490000 ] || found=too-many # with the guests, the section stays below 1 MiB
+        printf 'files %s\n' "$found"
         if [ -n "$writes" ]; then echo "writes $writes"; else echo "sqlite-status $code"; fi
     fi
     if ! found=$(pve_limit 2 head -c 524288 /etc/pve/.vmlist) || [ -z "$found" ]; then

@@ -22,11 +22,14 @@ from corotui.ssh.shell import TIMEOUT_EXIT_CODE
 
 SYNC_LIMIT: Final = 10
 """Seconds after which a synchronization counts as blocked. It normally takes a fraction of a second."""
+COPY_DAYS: Final = 30
+"""The days for which a node keeps corotui's copies of the database."""
 _RECONNECT_LIMIT = 15  # seconds after corosync's start; pmxcfs reconnects every 6 s (pve-cluster 9.1, loop.c)
 _LINE = regex(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
 _CERTIFICATE = regex(r"nodes/([\w.-]{1,255})/pve-ssl\.pem", re.ASCII)
 _GUEST_ID = regex(r"[0-9]{1,9}")
 _COPY = regex(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
+_STORED_FILE = regex(r"(\d{1,19}) (\d{1,10}) ([0-9A-F]{12})", re.ASCII)
 _NOT_QUERIED = Unread("the query gave no answer")
 _SQLITE_FAILURES = {
     "0": "sqlite3 printed no result",
@@ -38,6 +41,21 @@ WriteCount = int | Absent | Unread
 """The number of writes to a node's database. Absent if the node has no database."""
 GuestList = Mapping[str, str] | Absent | Unread
 """The node of each guest, by the guest's ID. Absent if the node has no database."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredFile:
+    """A file in the database of pmxcfs."""
+
+    version: int
+    """The database's count of writes when the file was last written."""
+    writer: int
+    """The ID of the node that wrote it."""
+    checksum: str
+
+
+FileList = Mapping[str, StoredFile] | Unread | None
+"""The files by their path below /etc/pve. None without a database, and in saved facts, which do not have the files."""
 
 
 class PmxcfsState(StrEnum):
@@ -96,6 +114,7 @@ class Pmxcfs:
     """True if /etc/pve has another SSH host key for this node than its own."""
     no_writes: Absent | Unread = field(default=_NOT_QUERIED, compare=False, metadata=NOT_STORED)
     """Why `writes` is None."""
+    files: FileList = field(default=None, compare=False, repr=False, metadata=NOT_STORED)
 
     @property
     def write_count(self) -> WriteCount:
@@ -140,6 +159,7 @@ def parse_pmxcfs(text: str) -> Pmxcfs | None:
         certified=tuple(_CERTIFICATE.findall(lines["certificates"])[:MAX_NODES]) if "certificates" in lines else None,
         has_outdated_host_key="outdated-host-key" in lines,
         no_writes=_why_no_writes(lines),
+        files=_parse_files(lines["files"]) if "files" in lines else None,
     )
 
 
@@ -161,6 +181,22 @@ def _parse_guests(text: str) -> dict[str, str] | None:
         if _GUEST_ID.fullmatch(number):
             guests[number] = one_line(str(as_object(guest).get("node", "")), limit=255)
     return guests
+
+
+def _parse_files(text: str) -> dict[str, StoredFile] | Unread:
+    if text == "too-many":
+        return Unread("it has too many files to compare")
+    unread = Unread("sqlite3 did not list the files")
+    listed = load_json(text)
+    if not isinstance(listed, dict):
+        return unread
+    files = {}
+    for path, value in listed.items():
+        match = _STORED_FILE.fullmatch(str(value))
+        if match is None:
+            return unread
+        files[path] = StoredFile(int(match[1]), int(match[2]), match[3])
+    return files
 
 
 def format_guests(ids: Iterable[str]) -> str:

@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.reading import Absent, Unread
-from corotui.stack.facts.pmxcfs import GuestList, Pmxcfs, PmxcfsState, WriteCount, format_guests
+from corotui.stack.facts.pmxcfs import FileList, GuestList, Pmxcfs, PmxcfsState, WriteCount, format_guests
+from corotui.stack.facts.pmxcfs_files import format_files, has_diverged, missing_files, own_changes
 
 _QUORATE = (PmxcfsState.OK, PmxcfsState.BLOCKED)
 _UNDECIDED = (PmxcfsState.SYNCING, PmxcfsState.FROZEN, PmxcfsState.UNKNOWN)
@@ -38,6 +39,7 @@ class Side:
     """The node on which it was read, and on which it can be saved."""
     writes: WriteCount
     guests: GuestList
+    files: FileList
     is_quorate: bool = False
     is_standalone: bool = False
 
@@ -66,15 +68,22 @@ class Merge:
 
     @property
     def losses(self) -> dict[str, str]:
-        """The same sentences, by the node whose database may win."""
+        """The same sentences, by a node outside the quorate partition that would cause or suffer the loss."""
         members = self._members
         losses = {}
         for winner in self._winners:
             if winner is members:
                 continue
-            sentences = self._describe_lost_guests(winner) if members is None else _describe_overwrite(winner, members)
+            sentences = self._describe_loss(winner) if members is None else _describe_overwrite(winner, members)
             if text := " ".join(sentences):
                 losses[winner.node] = text
+        if members is not None and members in self._winners:
+            for side in self._rivals:
+                if side.node not in losses and (lost := _lost_files(side, members)):
+                    losses[side.node] = (
+                        f"{side.node} has changed its /etc/pve while it was separated from the members. "
+                        f"When {side.node} joins, its version of {format_files(lost)} would be lost."
+                    )
         return losses
 
     @property
@@ -83,6 +92,7 @@ class Merge:
         if len(self._rivals) < 2:
             return {}
         unread = {side.node: side.writes for side in self._rivals if isinstance(side.writes, Unread)}
+        unread = unread or {side.node: side.files for side in self._rivals if isinstance(side.files, Unread)}
         counts = {side.writes for side in self._rivals}
         if unread or self._members is not None or len(counts) == 1:
             return unread
@@ -99,12 +109,12 @@ class Merge:
         reasons = "; ".join(dict.fromkeys(reading.reason for reading in unread.values()))
         return (
             f"The database of /etc/pve could not be read on {names} ({reasons}). "
-            "It is unknown whether guest configurations are lost when the nodes meet."
+            "It is unknown whether configurations are lost when the nodes meet."
         )
 
     @property
     def dropped(self) -> tuple[str, ...]:
-        """A sentence for each side that has guests which the winning members lack. They may have deleted them."""
+        """A sentence for the guests and files of each side that the winning members lack, and may have deleted."""
         members = self._members
         if members is None or isinstance(members.guests, Unread) or self.loss or self.gap:
             return ()
@@ -116,6 +126,12 @@ class Merge:
                 sentences.append(
                     f"Only the /etc/pve of {side.node} has {format_guests(own)}. "
                     f"When {side.node} joins, that configuration is deleted there too."
+                )
+            if not isinstance(side.files, Mapping) or not isinstance(members.files, Mapping):
+                continue
+            if paths := missing_files(side.files, members.files):
+                sentences.append(
+                    f"When {side.node} joins, it loses {format_files(paths)}, which only its /etc/pve has."
                 )
         return tuple(sentences)
 
@@ -136,14 +152,16 @@ class Merge:
         counts = [side.writes for side in self._rivals if isinstance(side.writes, int)]
         return [side for side in self._rivals if counts and side.writes == max(counts)]
 
-    def _describe_lost_guests(self, winner: Side) -> Iterator[str]:
-        losers = [side for side in self._rivals if _missing_guests(side, winner)]
+    def _describe_loss(self, winner: Side) -> Iterator[str]:
+        losers = [side for side in self._rivals if _missing_guests(side, winner) or _lost_files(side, winner)]
         if not losers:
             return
-        lost = {guest for side in losers for guest in _missing_guests(side, winner)}
         names = format_list([side.node for side in losers], most=4)
         yield f"When the nodes meet, the /etc/pve of {winner.node} can replace that of {names}."
-        yield f"The configuration of {format_guests(lost)} would be lost."
+        if guests := {guest for side in losers for guest in _missing_guests(side, winner)}:
+            yield f"The configuration of {format_guests(guests)} would be lost."
+        if files := {path for side in losers for path in _lost_files(side, winner)}:
+            yield f"The replaced version of {format_files(files)} would be lost."
 
 
 def _describe_overwrite(winner: Side, members: Side) -> Iterator[str]:
@@ -151,13 +169,27 @@ def _describe_overwrite(winner: Side, members: Side) -> Iterator[str]:
     if isinstance(members.writes, Unread):
         return
     lost = _missing_guests(members, winner)
+    files = _lost_files(members, winner)
     start = f"When {winner.node} joins, its /etc/pve"
     if winner.writes != members.writes:
         yield f"{start} will replace that of the members, because it has had more writes."
-    elif lost:
+    elif lost or files:
         yield f"{start} may replace that of the members, because it has had as many writes, but other ones."
     if lost:
         yield f"The configuration of {format_guests(lost)} would be lost."
+    if files:
+        yield f"The members' version of {format_files(files)} would be lost."
+
+
+def _lost_files(side: Side, winner: Side) -> list[str]:
+    """Return the files whose changes on `side` are known not to have reached `winner`."""
+    if not (isinstance(side.files, Mapping) and isinstance(winner.files, Mapping) and isinstance(side.writes, int)):
+        return []
+    # A database with as many writes cannot be behind, and the members are never behind a node outside.
+    may_be_behind = side.writes != winner.writes and not side.is_quorate
+    if may_be_behind and not has_diverged(side.files, side.writes, winner.files):
+        return []
+    return own_changes(side.files, winner.files)
 
 
 def _missing_guests(side: Side, winner: Side) -> set[str]:
@@ -184,7 +216,9 @@ def predict_merge(nodes: Sequence[MergingNode]) -> Merge:
             partitions[connected].append(node)
         else:
             is_standalone = pmxcfs.state is PmxcfsState.STANDALONE
-            sides.append(Side(node.name, pmxcfs.write_count, pmxcfs.guest_list, is_standalone=is_standalone))
+            sides.append(
+                Side(node.name, pmxcfs.write_count, pmxcfs.guest_list, pmxcfs.files, is_standalone=is_standalone)
+            )
     sides += [_quorate_side(members) for members in partitions.values()]
     return Merge(tuple(sides))
 
@@ -194,5 +228,9 @@ def _quorate_side(members: Sequence[MergingNode]) -> Side:
     candidates = []
     for node in members:
         pmxcfs = node.pmxcfs or _UNQUERIED
-        candidates.append(Side(node.name, pmxcfs.write_count, pmxcfs.guest_list, is_quorate=True))
-    return min(candidates, key=lambda side: (not isinstance(side.writes, int), isinstance(side.guests, Unread)))
+        candidates.append(Side(node.name, pmxcfs.write_count, pmxcfs.guest_list, pmxcfs.files, is_quorate=True))
+    return min(candidates, key=_unread_parts)
+
+
+def _unread_parts(side: Side) -> tuple[bool, bool, bool]:
+    return not isinstance(side.writes, int), isinstance(side.files, Unread), isinstance(side.guests, Unread)

@@ -1,9 +1,11 @@
 """corotui reads and copies the database of pmxcfs without touching the files of the running daemon."""
 
+import os
 import shutil
 import sqlite3
 import subprocess
 import sys
+import time
 from contextlib import closing
 from itertools import product
 from pathlib import Path
@@ -23,7 +25,8 @@ pytestmark = pytest.mark.slow
 WRITER = """\
 import os, sqlite3, sys
 database = sqlite3.connect(sys.argv[1], isolation_level=None)
-database.executescript("PRAGMA journal_mode=WAL; CREATE TABLE tree (inode, parent, name, version DEFAULT 1)")
+database.execute("PRAGMA journal_mode=WAL")
+database.execute("CREATE TABLE tree (inode, parent, name, version DEFAULT 1, writer, type, data)")
 files = [(0, 0, "__version__"), (1, 0, "nodes"), (2, 1, "pve1"), (3, 2, "lxc"), (4, 3, "110.conf"), (5, 2, "7.conf")]
 database.executemany("INSERT INTO tree (inode, parent, name) VALUES (?, ?, ?)", files)
 if os.fork():
@@ -53,7 +56,7 @@ class Daemon:
 
     def run(self, script: str) -> str:
         script = script.replace("/var/lib/pve-cluster", str(self.folder)).replace("/etc/pve", str(self.folder / "pve"))
-        script = script.replace("KILL 25", "KILL 5")
+        script = script.replace("KILL 25", "KILL 5").replace("/etc/tmpfiles.d", str(self.folder / "tmpfiles.d"))
         environment = {"PATH": isolated_path(self.folder / "bin")}
         return subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True, env=environment).stdout
 
@@ -96,7 +99,7 @@ def test_copy_is_current_and_changes_no_file(daemon: Daemon, is_running: bool) -
     before = daemon.files()
     daemon.run(SAVE_DATABASE)
     assert daemon.files() == before
-    (copy,) = daemon.folder.glob("backup/*")
+    (copy,) = daemon.folder.glob("backup/corotui/*")
     with closing(sqlite3.connect(copy)) as database:
         assert database.execute("SELECT version FROM tree WHERE inode = 0").fetchall() == [(2,)]
 
@@ -122,6 +125,7 @@ def test_count_of_a_misbehaving_sqlite_is_unread(daemon: Daemon, script: str | N
     pmxcfs = daemon.pmxcfs()
     assert isinstance(pmxcfs.write_count, Unread)
     assert isinstance(pmxcfs.guest_list, Unread)
+    assert isinstance(pmxcfs.files, Unread)
 
 
 EMPTY_COPY = """
@@ -145,11 +149,33 @@ def test_backup_fails_and_leaves_no_file_if_one_of_its_programs_misbehaves(
     daemon.install(program, script)
     with pytest.raises(subprocess.CalledProcessError):
         daemon.run(SAVE_DATABASE)
-    assert list(daemon.folder.glob("backup/*")) == []
+    assert list(daemon.folder.glob("backup/corotui/*")) == []
 
 
 def test_backup_never_replaces_an_earlier_copy(daemon: Daemon) -> None:
     daemon.install("date", "echo 20300101-000000")
     daemon.run(SAVE_DATABASE)
     daemon.run(SAVE_DATABASE)
-    assert len(list(daemon.folder.glob("backup/corotui-*.db"))) == 2
+    assert len(list(daemon.folder.glob("backup/corotui/corotui-*.db"))) == 2
+
+
+def test_only_corotuis_copies_expire_after_30_days(daemon: Daemon) -> None:
+    installed("systemd-tmpfiles")
+    daemon.run(SAVE_DATABASE)
+    daemon.run(SAVE_DATABASE)
+    old, recent = daemon.folder.glob("backup/corotui/*")
+    foreign = daemon.folder / "backup/config-1700000000.sql.gz"
+    foreign.touch()
+    now = time.time()
+    for path, days in ((old, 31), (recent, 29), (foreign, 400)):
+        os.utime(path, (now, now - days * 86400))  # a nightly backup of the node reads each file
+    (rule,) = daemon.folder.glob("tmpfiles.d/*.conf")
+    subprocess.run(["systemd-tmpfiles", "--clean", rule], check=True)
+    assert [path.exists() for path in (old, recent, foreign)] == [False, True, True]
+
+
+def test_no_copy_is_made_that_would_not_expire(daemon: Daemon) -> None:
+    (daemon.folder / "tmpfiles.d").touch()
+    with pytest.raises(subprocess.CalledProcessError):
+        daemon.run(SAVE_DATABASE)
+    assert list(daemon.folder.glob("backup/corotui/*")) == []

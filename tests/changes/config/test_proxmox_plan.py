@@ -16,7 +16,7 @@ from corotui.changes.config.plan.members import MemberPlanner
 from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
-from corotui.changes.config.proxmox.database import SAVE_DATABASE
+from corotui.changes.config.proxmox.database import SAVE_DATABASE, dropped_guests
 from corotui.changes.config.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
@@ -362,6 +362,15 @@ def test_restart_is_refused_while_a_diverged_node_runs_outside_the_cluster(resta
 def test_restart_of_a_whole_cluster_needs_no_database() -> None:
     result = service_plan({name: with_contents(node, None, None) for name, node in HEALTHY.items()}, "restart")
     assert ("pmxcfs-diverged" in codes(result), result.proxmox.backups) == (False, ())
+
+
+def test_restart_warns_that_an_unreachable_node_was_not_compared() -> None:
+    members = {name: node for name, node in with_stopped_node(90).items() if name != "node3"}
+    inputs = inputs_of(CONF, members, {name: PROXMOX_FACTS[name] for name in members})
+    result = service_plan(with_stopped_node(90), "restart", "node1")
+    assert not any("cannot be read or saved" in warning for warning in result.warnings)
+    (warning,) = dropped_guests(replace(result, nodes=result.nodes[:2]), inputs)
+    assert "node3 cannot be read or saved" in warning
 
 
 def test_removal_saves_the_database_and_lists_the_stranded_guests() -> None:

@@ -16,7 +16,7 @@ from corotui.changes.reboot.proxmox_plan import CEPH, GUESTS, HA, GuestPlan, pla
 from corotui.changes.reboot.proxmox_state import parse_running_guests
 from corotui.changes.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.changes.reboot.recovery import plan_reboot_recovery
-from corotui.changes.reboot.result import describe_leftovers
+from corotui.changes.reboot.result import RebootEnd, describe_end, describe_leftovers
 from corotui.changes.reboot.run import RebootRun
 from corotui.engine.approve.approval import all_overrides, approve
 from corotui.engine.approve.recovery_plan import RecoveryPlan
@@ -106,6 +106,7 @@ async def test_plan_begins_with_empty_node_and_ends_with_master() -> None:
         ({"guests": {"vm:102": FakeGuest("node2", "")}}, {(HA, None)}),
         ({"guests": {"vm:102": FakeGuest("")}}, {(HA, None)}),
         ({"guests": {"vm:102": FakeGuest("node2", "request_stop")}}, set()),
+        ({"broken_tools": {"rules"}}, {(HA, "node1")}),
         ({"is_disarmed": True}, {(HA, None)}),
         ({"master_age": 100}, {(HA, None)}),
         ({"has_maintenance_command": False}, {(HA, name) for name in NAMES}),
@@ -116,6 +117,119 @@ async def test_plan_begins_with_empty_node_and_ends_with_master() -> None:
 async def test_refusals_for_one_node(settings: dict[str, Any], expected: set[tuple[str, str | None]]) -> None:
     planned = await plan(cluster(**settings), "node1")
     assert {(refusal.code, refusal.node) for refusal in planned.refusals} == expected
+
+
+def section(header: str, *options: str) -> str:
+    return header + "".join(f"\n\t{option}" for option in options) + "\n\n"
+
+
+def on_nodes(guests: str, nodes: str, *options: str, name: str = "place") -> str:
+    return section(f"node-affinity: {name}", f"nodes {nodes}", f"resources {guests}", *options)
+
+
+def apart(guests: str) -> str:
+    return section("resource-affinity: spread", "affinity negative", f"resources {guests}")
+
+
+def together(guests: str, name: str = "pair") -> str:
+    return section(f"resource-affinity: {name}", "affinity positive", f"resources {guests}")
+
+
+IN_GROUP = section("vm: 101", "group old", "state started")
+ON_NODE3 = {"vm:104": FakeGuest("node3")}
+
+
+@pytest.mark.parametrize(
+    ("settings", "stuck", "reason"),
+    [
+        ({"rules": on_nodes("vm:101", "node1", "strict 1")}, "vm:101", "the rule place"),
+        ({"rules": on_nodes("vm:101", "node2,node3", "affinity negative", "strict")}, "vm:101", "the rule place"),
+        ({"rules": on_nodes("vm:101", "node1,node3", "strict 1"), "requested": {"node3"}}, "vm:101", "the rule place"),
+        ({"rules": apart("vm:101,vm:102,vm:104"), "guests": ON_NODE3}, "vm:101", "the rule spread"),
+        # HA does not fall back to a node with a lower priority if the preferred one is taken.
+        (
+            {"rules": on_nodes("vm:101", "node1,node2") + apart("vm:101,vm:102")},
+            "vm:101",
+            "the rule place and the rule spread",
+        ),
+        (
+            {
+                "rules": on_nodes("vm:103", "node1", "strict 1")
+                + together("vm:101,vm:103")
+                + together("ct:200,vm:101", "b")
+            },
+            "ct:200 and vm:101",
+            "the rule place",
+        ),
+        (
+            {"rules": together("ct:200,vm:101") + apart("vm:101,vm:102,vm:104"), "guests": ON_NODE3},
+            "ct:200 and vm:101",
+            "the rule spread",
+        ),
+        (
+            {"groups": section("group: old", "nodes node1:2", "restricted 1"), "resources": IN_GROUP},
+            "vm:101",
+            "the group old",
+        ),
+    ],
+)
+async def test_plan_is_refused_if_the_rules_leave_a_guest_no_node(settings, stuck: str, reason: str) -> None:
+    (refusal,) = (await plan(cluster(**settings), "node1")).refusals
+    assert refusal.what == f"HA cannot move {stuck} to another node, because of {reason}."
+    assert (refusal.code, refusal.node) == (HA, "node1")
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"rules": on_nodes("vm:101", "node1")},
+        {"rules": on_nodes("vm:101", "node1", "strict 0")},
+        {"rules": on_nodes("vm:101", "node1", "strict 1", "disable")},
+        {"rules": on_nodes("vm:101", "node1:2,node3:1", "strict 1")},
+        {"rules": on_nodes("vm:103", "node1", "strict 1")},  # stopped
+        {"rules": apart("vm:101,vm:102")},
+        {"rules": apart("vm:101,vm:102,vm:104"), "guests": {"vm:104": FakeGuest("node3", "stopped")}},
+        {"groups": section("group: old", "nodes node1", "restricted 0"), "resources": IN_GROUP},
+        # HA drops these rules.
+        {"rules": apart("vm:101,vm:102,vm:103,vm:104"), "guests": ON_NODE3},
+        {"rules": on_nodes("vm:101", "node1", "strict 1") + on_nodes("vm:101", "node2", name="other")},
+        {"rules": on_nodes("vm:101", "node1:2,node2:1", "strict 1") + apart("vm:101,vm:102")},
+        {"rules": on_nodes("vm:101,vm:102", "node1", "strict 1") + apart("vm:101,vm:102")},
+        {"rules": together("ct:200,vm:101") + apart("ct:200,vm:101")},
+    ],
+)
+async def test_rules_that_leave_a_node_change_nothing_in_the_plan(settings) -> None:
+    assert await plan(cluster(**settings), "node1") == await plan(cluster(), "node1")
+
+
+@pytest.mark.parametrize(
+    ("settings", "staying_away"),
+    [
+        ({"resources": section("ct: 201", "failback 0")}, ("ct:201",)),
+        (
+            {
+                "groups": section("group: old", "nodes node2", "nofailback 1"),
+                "resources": section("ct: 201", "group old"),
+            },
+            ("ct:201",),
+        ),
+        ({"rules": together("ct:201,vm:102")}, ("ct:201", "vm:102")),
+        ({"rules": together("ct:201,vm:102") + on_nodes("vm:102", "node2")}, ()),
+    ],
+)
+async def test_guest_that_does_not_return_is_announced_for_the_later_nodes(settings, staying_away) -> None:
+    planned = await plan(cluster(guests={"ct:201": FakeGuest("node2")}, **settings))
+    _, second, last = planned.cycles
+    assert (second.node, second.staying_away) == ("node2", staying_away)
+    assert set(last.guests) == {"ct:200", "vm:101", *staying_away}
+    assert any("may not move ct:201" in line for line in plan_sentences(RebootRequest(), planned.cycles, ())) is bool(
+        staying_away
+    )
+
+
+async def test_rule_of_an_unknown_type_is_a_warning() -> None:
+    planned = await plan(cluster(rules=section("time-affinity: nights", "resources vm:101")), "node2")
+    assert ["the rule nights" in warning for warning in planned.warnings] == [True]
 
 
 async def test_node_with_both_proxmox_and_pacemaker_is_refused() -> None:
@@ -227,6 +341,7 @@ async def test_guest_that_does_not_move_ends_maintenance(fault: dict[str, Any]) 
         lambda proxmox: proxmox.guests.update({"ct:900": FakeGuest("node1")}),
         lambda proxmox: proxmox.requested.add("node1"),
         lambda proxmox: proxmox.broken_tools.add("qm"),
+        lambda proxmox: setattr(proxmox, "rules", on_nodes("vm:101", "node1", "strict 1")),
     ],
 )
 async def test_change_since_the_plan_stops_before_the_drain(change: Callable[[FakeProxmox], object]) -> None:
@@ -395,6 +510,13 @@ async def test_plan_needs_a_flag_unless_ceph_agrees(ceph: dict[str, str], flags:
     planned = await plan(cluster(ceph=ceph), "node1")
     assert [refusal.flag for refusal in planned.refusals] == flags
     assert planned.cycles[0].runs_ceph == bool(ceph)
+
+
+@pytest.mark.parametrize("ceph", [{}, {"osd": ""}])
+async def test_result_does_not_claim_that_ceph_has_recovered(ceph: dict[str, str]) -> None:
+    reboot = await reboot_of(cluster(ceph=ceph))
+    await reboot.node().run()
+    assert ("`ceph status`" in describe_end(RebootEnd(reboot.record)).what) is bool(ceph)
 
 
 async def test_drain_waits_until_ceph_has_recovered() -> None:

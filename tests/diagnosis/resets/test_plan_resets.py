@@ -15,6 +15,7 @@ from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import Repair, ServiceRequest, StartOrder
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.resource import Resource
+from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support.rollout.plan_builder import (
     CONF,
     NAMES,
@@ -161,6 +162,39 @@ def test_node_is_fenced_if_corosync_stops_before_dlm(layers, is_fenced):
     nodes = cluster(**layers)
     assert resets(service(nodes, "restart", "node2")) == ({"node2": "dlm-lockspace"} if is_fenced else {})
     assert is_final(service(nodes, "restart")) is is_fenced
+
+
+WEB = Resource("web", "ocf:heartbeat:apache", NAMES, is_clone=True)
+LVMLOCKD = Resource("lvmlockd", "ocf:heartbeat:lvmlockd", NAMES, is_clone=True)
+
+
+@pytest.mark.parametrize(
+    ("lockspaces", "users", "fstype", "is_unknown"),
+    [
+        (("data",), (GFS2,), "gfs2", False),
+        (("0A1B2C",), (GFS2, WEB), "ocfs2", False),
+        (("data", "lvm_global", "lvm_vg1"), (LVMLOCKD, GFS2), "gfs2", False),
+        (("clvmd",), (replace(LVMLOCKD, agent="ocf:heartbeat:clvm"),), "", False),
+        (("web",), (replace(WEB, agent="ocf:site:locks"),), "", False),
+        ((), (WEB,), "", False),
+        (("data",), (WEB,), "", True),
+        (("web",), (WEB,), "", True),
+        (("data",), (GFS2,), "nfs", True),
+        (("data", "by-hand"), (GFS2,), "gfs2", True),
+        (("data", "by-hand"), (GFS2, replace(GFS2, name="again")), "gfs2", True),
+        (("data", "lvm_global"), (LVMLOCKD,), "", True),
+        (("lvm_global",), (GFS2,), "gfs2", True),
+        (("data",), (WEB, replace(GFS2, nodes=("node1",))), "gfs2", True),
+    ],
+)
+def test_stop_needs_a_flag_if_no_resource_accounts_for_a_lockspace(lockspaces, users, fstype, is_unknown):
+    mount = ResourceConfig(parameters={"fstype": fstype, "device": "/dev/sdb"})
+    cib = replace(POWER, resources={"shared": mount, "again": mount})
+    nodes = cluster(dlm=Dlm(lockspaces), cib=cib, resources=(CONTROLD, *users))
+    plan = service(nodes, "restart", "node2")
+    assert resets(plan) == {}
+    assert ("--allow-finding fencing-unknown" in required_flags(plan)) is is_unknown
+    assert risks(planned(ring_conf(extra=TOKEN), nodes)) == {}  # a reload stops nothing
 
 
 def test_lockspace_cannot_be_left_without_quorum():

@@ -36,3 +36,14 @@ def test_bond_below_a_bridge_is_checked(bond: str, expected: list[str]) -> None:
 def test_bond_is_ignored_without_a_corosync_link_or_without_proxmox() -> None:
     assert codes("mode balance-rr", address="198.51.100.1") == []
     assert codes("mode balance-rr", managers=()) == []
+
+
+@pytest.mark.parametrize(("ports", "expected"), [(1, []), (2, ["info"])])
+def test_possible_bond_of_open_vswitch_is_reported_as_not_checked(ports: int, expected: list[str]) -> None:
+    link = r"<UP,LOWER_UP> mtu 1500 {}state UP\ link/ether 02:00:00:00:00:01\ "
+    lines = [f"{2 + port}: eno{port}: {link.format('master ovs-system ')}openvswitch_slave" for port in range(ports)]
+    lines += [f"5: ovs-system: {link.format('')}openvswitch", f"6: vmbr0: {link.format('')}openvswitch"]
+    lines.append(IP_OUTPUT.splitlines()[-1].replace("4:", "6:"))
+    interfaces, _ = parse_interfaces("\n".join(lines))
+    found = bond_findings({"hv1": facts("hv1", *interfaces, managers=("proxmox",))}, ["192.0.2.1"])
+    assert [finding.severity for finding in found] == expected

@@ -48,6 +48,10 @@ class FakeProxmox:
     broken_tools: set[str] = field(default_factory=set)
     ceph: dict[str, str] = field(default_factory=dict)
     """Ceph's objection, or "", for each kind of daemon that the nodes run."""
+    rules: str = ""
+    """The content of /etc/pve/ha/rules.cfg. Only corotui evaluates these files; see `FakeGuest.is_pinned`."""
+    groups: str = ""
+    resources: str = ""
     command_exit_code: int = 0
     changes: list[str] = field(default_factory=list)
     """What was done to the nodes, such as "enable node1", "command node1" and "reboot node1"."""
@@ -79,6 +83,9 @@ class FakeProxmox:
                 return _framed(request, {"now": str(_NOW), "manager": self._manager_status()})
             case ["sh", "-s", "proxmox"]:
                 return _framed(request, self._node_sections(node))
+            case ["sh", "-s", "ha-rules"]:
+                files = {"rules": self.rules, "groups": self.groups, "resources": self.resources}
+                return _framed(request, files, failed=self.broken_tools)
             case ["sh", "-s", "guests"]:
                 return _framed(request, self._lists(node), failed=self.broken_tools)
             case ["sh", "-s", "ceph", *_]:

@@ -1,7 +1,7 @@
-"""Protects the guests' configurations when a plan merges, joins or removes nodes. Pure.
+"""Protects the files of /etc/pve when a plan merges, joins or removes nodes. Pure.
 
-corotui deletes no database and no complete copy of one. The copies stay on the nodes, because they contain the
-cluster's keys.
+The copies of the database contain the cluster's keys. They therefore stay on the nodes, and the daily
+systemd-tmpfiles-clean.timer deletes them there.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -18,16 +18,20 @@ from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.impact import Impact
 from corotui.engine.predict.inputs import PlanInputs, is_proxmox
 from corotui.monitor.proxmox.pmxcfs import DIVERGED
-from corotui.stack.facts.pmxcfs import PmxcfsState, format_guests
+from corotui.stack.facts.pmxcfs import COPY_DAYS, PmxcfsState, format_guests
 from corotui.stack.facts.pmxcfs_merge import Merge, MergingNode, predict_merge
 
-BACKUPS = "/var/lib/pve-cluster/backup"
+BACKUPS = "/var/lib/pve-cluster/backup/corotui"
+"""Proxmox VE keeps its own copies in the parent directory, and these must not expire."""
+_RULES = "/etc/tmpfiles.d"
 _DATABASE = "/var/lib/pve-cluster/config.db"
 _SQLITE = "timeout -s KILL 25 sqlite3 -init /dev/null"
 _CHECK = "select (select * from pragma_quick_check), count(*) from tree where inode = 0"
 _SAVE_STEPS = (
     "umask 077",
-    f"mkdir -p {BACKUPS}",
+    f"mkdir -p {BACKUPS} {_RULES}",
+    # Without "m:", each read of a copy would extend its life (tmpfiles.d(5)).
+    f"echo 'e {BACKUPS} - - - m:{COPY_DAYS}d' >{_RULES}/corotui-pmxcfs.conf",
     "now=$(date +%Y%m%d-%H%M%S)",
     '[ -n "$now" ]',
     f"copy={BACKUPS}/corotui-$now.db",
@@ -47,7 +51,8 @@ SAVE_DATABASE = f"(copy=; {' && '.join(_SAVE_STEPS)} || {{ {_SAVE_FAILED}; }})"
 The shell itself checks the result of each program, so one that does nothing cannot pass. An empty database is intact
 too, so the check also looks for the root inode. Only a verified copy gets its final name.
 """
-SAVE_TITLE = f"save the database of /etc/pve in {BACKUPS}"
+SAVED_COPY = f"the database of /etc/pve for {COPY_DAYS} days in {BACKUPS}"
+SAVE_TITLE = f"save {SAVED_COPY}"
 SAVE_ADVICE = "Check on that node that `sqlite3 --version` answers and that /var/lib has free space, then try again."
 
 
@@ -72,10 +77,14 @@ def _nodes_merge(plan: Plan, inputs: PlanInputs) -> Merge:
     return merge_of(snapshots, [node.name for node in plan.nodes if node.service_action in STARTS])
 
 
-def _planned_merge(plan: Plan, inputs: PlanInputs) -> Merge:
+def _may_merge(plan: Plan) -> bool:
     """A restart or a reload of any node can end what has kept a running node out."""
     actions = {node.service_action for node in plan.nodes}
-    if plan.proxmox is None or actions <= {ServiceAction.NONE, ServiceAction.STOP}:
+    return plan.proxmox is not None and not actions <= {ServiceAction.NONE, ServiceAction.STOP}
+
+
+def _planned_merge(plan: Plan, inputs: PlanInputs) -> Merge:
+    if not _may_merge(plan):
         return Merge()
     merge = _nodes_merge(plan, inputs)
     return merge if merge.is_split else Merge()
@@ -102,17 +111,33 @@ def with_backups(plan: Plan, inputs: PlanInputs, *, removes_nodes: bool = False)
 def backup_steps(plan: Plan) -> Iterator[PlanStep]:
     """Yield the step that saves the databases, if the plan has one."""
     if plan.proxmox is not None and plan.proxmox.backups:
-        yield PlanStep(f"Save the database of /etc/pve in {BACKUPS}", plan.proxmox.backups, SAVE_DATABASE, "none", "")
+        yield PlanStep(f"Save {SAVED_COPY}", plan.proxmox.backups, SAVE_DATABASE, "none", "")
 
 
 def refuse_overwrite(plan: Plan, inputs: PlanInputs) -> Iterator[Refusal]:
-    """Refuse a plan whose merge of /etc/pve could lose guests."""
+    """Refuse a plan whose merge of /etc/pve could lose guests or files."""
     return refuse_merge(_planned_merge(plan, inputs))
 
 
 def dropped_guests(plan: Plan, inputs: PlanInputs) -> Iterator[str]:
-    """Yield a warning for each node that the plan deprives of guests that only it knows."""
-    return warn_of_merge(_planned_merge(plan, inputs))
+    """Yield a warning for each node that loses guests or files that only it has, or that could not be compared."""
+    yield from warn_of_merge(_planned_merge(plan, inputs))
+    if not _may_merge(plan):
+        return
+    unseen = []
+    for number, name in inputs.target_summary.node_names.items():
+        if name not in inputs.snapshots and number not in inputs.member_ids:
+            unseen.append(name)
+    if unseen:
+        yield describe_unseen(unseen)
+
+
+def describe_unseen(nodes: Sequence[str]) -> str:
+    """Return the warning about nodes that cannot be reached. They are usually off, so they refuse no change."""
+    return (
+        f"The /etc/pve of {format_list(nodes, most=4)} cannot be read or saved. A node that has had quorum on "
+        "its own can overwrite the members' files when it joins."
+    )
 
 
 def refuse_merge(merge: Merge) -> Iterator[Refusal]:
@@ -131,7 +156,7 @@ def refuse_merge(merge: Merge) -> Iterator[Refusal]:
 def warn_of_merge(merge: Merge) -> Iterator[str]:
     """Yield the warnings of a merge that is not refused."""
     for sentence in merge.dropped:
-        yield f"{sentence} A copy stays in {BACKUPS} on that node."
+        yield f"{sentence} A copy stays in {BACKUPS} on that node for {COPY_DAYS} days."
 
 
 def stranded_guests(inputs: PlanInputs, removed: Collection[str]) -> Iterator[str]:
