@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
-from corotui.changes.reboot.proxmox_placement import Placement
+from corotui.changes.reboot.proxmox_placement import GuestPlacement
 from corotui.changes.reboot.proxmox_plan import is_set_aside
 from corotui.changes.reboot.proxmox_rules import read_rules
 from corotui.changes.reboot.proxmox_state import (
@@ -101,7 +101,7 @@ class MaintenanceDrain:
             return unsettled
         # The rules may have changed, and only now is it known where HA has put the guests of the earlier nodes.
         rules = await read_rules(self._shell, ha.node.known_nodes)
-        return Placement(ha, rules, ha.node.online_nodes).evacuate(cycle.ha_name).obstacle
+        return GuestPlacement(ha, rules, ha.node.online_nodes).evacuate(cycle.ha_name).obstacle
 
     async def empty(self) -> str:
         cycle = self._cycle

@@ -23,7 +23,7 @@ class Evacuation:
     """A clause about the guests that the rules keep on the node, or ""."""
 
 
-class Placement:
+class GuestPlacement:
     """The nodes on which each running guest may be."""
 
     def __init__(self, ha: HaView, rules: HaRules, available: Collection[str]) -> None:

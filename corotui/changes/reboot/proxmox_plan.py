@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.changes.reboot.proxmox_placement import Placement
+from corotui.changes.reboot.proxmox_placement import GuestPlacement
 from corotui.changes.reboot.proxmox_rules import HaRules, read_rules
 from corotui.changes.reboot.proxmox_state import HaView, containers_of, list_guests, read_ha, read_running_guests
 from corotui.classes import dataclass
@@ -95,7 +95,7 @@ def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests], 
 
     planned.sort(key=rank)
     available = [survey.ha.node.name for survey in surveys.values() if not is_set_aside(survey.ha)]
-    placement = Placement(next(iter(surveys.values())).ha, rules, available)
+    placement = GuestPlacement(next(iter(surveys.values())).ha, rules, available)
     for index, cycle in enumerate(planned):
         if not cycle.ha_name:
             continue

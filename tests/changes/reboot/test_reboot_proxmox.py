@@ -13,6 +13,7 @@ from corotui.changes.reboot.cycle import NodeReboot
 from corotui.changes.reboot.model import RebootPlan, RebootRequest
 from corotui.changes.reboot.plan_text import plan_sentences
 from corotui.changes.reboot.proxmox_plan import CEPH, GUESTS, HA, GuestPlan, plan_guests
+from corotui.changes.reboot.proxmox_rules import read_rules
 from corotui.changes.reboot.proxmox_state import parse_running_guests
 from corotui.changes.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.changes.reboot.recovery import plan_reboot_recovery
@@ -37,6 +38,7 @@ from corotui.ssh.remote_script import OutputSection
 from tests.support import stacks
 from tests.support.fake_shell import Request
 from tests.support.rollout.fake_proxmox_ha import FakeGuest, FakeProxmox
+from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF, NAMES, inputs_of
 from tests.support.rollout.reboot_runs import guard_with
 
@@ -225,6 +227,18 @@ async def test_guest_that_does_not_return_is_announced_for_the_later_nodes(setti
     assert any("may not move ct:201" in line for line in plan_sentences(RebootRequest(), planned.cycles, ())) is bool(
         staying_away
     )
+
+
+@pytest.mark.slow
+async def test_missing_file_has_no_rules_and_an_unreadable_one_is_an_error(tmp_path) -> None:
+    machine = Machine("node1", tmp_path)
+    folder = machine.root / "etc/pve/ha"
+    folder.mkdir(parents=True)
+    (folder / "rules.cfg").write_text(on_nodes("vm:101", "node1", "strict 1"))
+    assert (await read_rules(machine, NAMES)).preferred("vm:101", NAMES) == {"node1"}
+    (folder / "groups.cfg").mkdir()
+    with pytest.raises(WorkError, match=r"groups\.cfg"):
+        await read_rules(machine, NAMES)
 
 
 async def test_rule_of_an_unknown_type_is_a_warning() -> None:
