@@ -174,17 +174,19 @@ pmxcfs_stored_guests() {
 }
 
 # pmxcfs_stored_files: print "VERSION WRITER CHECKSUM" for each file in the database, as JSON. The checksum includes the
-# key of the cluster's CA, or else a random one, so that it cannot be used to guess a password.
+# key of the cluster's CA, or else a random one, so that it cannot be used to guess a password. The table has no index
+# of the parents, so only the directories (type 4) are walked.
 pmxcfs_stored_files() {
     pmxcfs_query "with recursive
-        secret(value) as materialized (select coalesce((select file.data from tree file, tree top
+        secret(value) as materialized (select coalesce((select hex(sha3(file.data)) from tree file, tree top
             where file.name = 'pve-root-ca.key' and file.parent = top.inode and top.name = 'priv' and top.parent = 0),
             hex(randomblob(32)))),
-        entry(inode, path) as (select inode, name from tree where parent = 0 and inode != 0
-            union all select tree.inode, path || '/' || name from tree, entry where parent = entry.inode limit 100000)
-        select json_group_object(path,
+        child as materialized (select inode, parent, name from tree where type = 4 and inode != 0),
+        folder(inode, path) as (select 0, '' union all
+            select child.inode, path || name || '/' from folder, child where parent = folder.inode)
+        select json_group_object(path || name,
             version || ' ' || writer || ' ' || substr(hex(sha3(value || coalesce(data, ''))), 1, 12))
-        from entry, tree, secret where tree.inode = entry.inode and type = 8"
+        from secret, tree cross join folder where parent = folder.inode and type = 8 and tree.inode != 0"
 }
 
 # pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
