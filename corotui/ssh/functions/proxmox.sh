@@ -173,6 +173,22 @@ pmxcfs_stored_guests() {
         and top.name = 'nodes' and kind.name in ('qemu-server', 'lxc', 'openvz') and file.name glob '[1-9]*.conf'"
 }
 
+# pmxcfs_stored_files: print "VERSION WRITER CHECKSUM" for each file in the database, as JSON. The checksum includes the
+# key of the cluster's CA, or else a random one, so that it cannot be used to guess a password. The table has no index
+# of the parents, so only the directories (type 4) are walked.
+pmxcfs_stored_files() {
+    pmxcfs_query "with recursive
+        secret(value) as materialized (select coalesce((select hex(sha3(file.data)) from tree file, tree top
+            where file.name = 'pve-root-ca.key' and file.parent = top.inode and top.name = 'priv' and top.parent = 0),
+            hex(randomblob(32)))),
+        child as materialized (select inode, parent, name from tree where type = 4 and inode != 0),
+        folder(inode, path) as (select 0, '' union all
+            select child.inode, path || name || '/' from folder, child where parent = folder.inode)
+        select json_group_object(path || name,
+            version || ' ' || writer || ' ' || substr(hex(sha3(value || coalesce(data, ''))), 1, 12))
+        from secret, tree cross join folder where parent = folder.inode and type = 8 and tree.inode != 0"
+}
+
 # pmxcfs_contents: print what a merge or a join could lose, in the form of pmxcfs_state. The version of the root inode
 # counts the writes to the database (pve-cluster 9.1, memdb.c). Unlike the state, this changes with every write.
 pmxcfs_contents() {
@@ -181,6 +197,10 @@ pmxcfs_contents() {
         echo no-database
     else
         writes=$(pmxcfs_query 'select version from tree where inode = 0') || code=$? writes=
+        found=
+        [ -z "$writes" ] || found=$(pmxcfs_stored_files) || found=
+        [ "${#found}" -le 490000 ] || found=too-many # with the guests, the section stays below 1 MiB
+        printf 'files %s\n' "$found"
         if [ -n "$writes" ]; then echo "writes $writes"; else echo "sqlite-status $code"; fi
     fi
     if ! found=$(pve_limit 2 head -c 524288 /etc/pve/.vmlist) || [ -z "$found" ]; then
