@@ -135,12 +135,6 @@ class Directory:
             raise UsageError(f"{error.key}: {error.what}." if error.key else error.what) from None
         return text
 
-    def owns(self, path: Path) -> bool:
-        """True if the path is cluster.toml, corosync.conf, or one of corotui's own files in this directory."""
-        target = path.resolve()
-        own = (self.cluster_toml.resolve(), self.corosync_conf.resolve())
-        return target in own or target.is_relative_to(self.state_dir.resolve())
-
     def write_cluster(self, cluster: Cluster) -> None:
         """Write the nodes, [ssh] and [install] of `cluster` to cluster.toml. Raises the errors of `text_of`."""
         write_atomic(self.cluster_toml, self.text_of(cluster))

@@ -281,9 +281,10 @@ def test_report_includes_rollouts_generations_and_events(
     assert (event.what, event.details) == (left.text, (left.detail,))
 
 
-@pytest.mark.parametrize("name", ["corosync.conf", "cluster.toml", ".corotui/../corosync.conf", ".corotui/state.db"])
+@pytest.mark.parametrize("name", ["ssh_key", "cluster.toml", ".corotui/../cluster.toml", ".corotui/state.db"])
 def test_report_does_not_replace_a_file_of_the_cluster_directory(recorded: Path, name: str, capsys) -> None:
     use(connect=FakeConnections(recorded_nodes()))
+    (recorded / "ssh_key").write_text("a key")
     assert main(["report", str(recorded), "-o", str(recorded / name)]) == 2
     assert "belongs to the cluster directory" in capsys.readouterr().err
 

@@ -237,6 +237,8 @@ def _refuse_promotion(move: Move) -> Refusal | None:
         reason = replica.describe("it")
     what = f"The standby of {resource.name} on {move.target} cannot take over, because {reason}."
     next_step = _DOCTOR if replica.is_unfit else "Choose another node, or wait until `corotui status` lists this one."
+    if replica.state is ReplicaState.NOT_A_CANDIDATE:  # waiting does not help
+        next_step = f"Choose another node, or change that on {move.target}."
     return Refusal("target-not-promotable", what, next_step=next_step)
 
 

@@ -12,6 +12,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.diagnosis.doctor.report import render_page, write_document
 from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD
 from corotui.diagnosis.log_context.text import for_report
+from corotui.directory.directory import Directory
 from corotui.directory.files import write_private
 from corotui.errors import CorotuiError, UsageError, is_known_error, known_errors
 from corotui.workflow.bundle import make_bundle
@@ -27,7 +28,7 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     """Query the nodes and write a report file."""
     path = Path(args.output)
     async with open_cluster(args, out) as workflow:
-        if workflow.directory.owns(path):
+        if _is_own_file(path, workflow.directory):
             raise UsageError(
                 f"The report would replace {path}, which belongs to the cluster directory.",
                 next_step="Choose another name.",
@@ -63,3 +64,13 @@ async def _review_for_report(workflow: Workflow, out: Output) -> None:
         if not is_known_error(failure):
             raise
         out.info(f"The report omits the resilience review. {known_errors(failure)[0].what}")
+
+
+def _is_own_file(path: Path, directory: Directory) -> bool:
+    """True for any file of the cluster directory, such as an SSH key, except an earlier report."""
+    target = path.resolve()
+    if target.is_relative_to(directory.state_dir.resolve()):
+        return True
+    return (
+        target.is_relative_to(directory.path.resolve()) and target.exists() and target.suffix not in (".html", ".json")
+    )

@@ -85,7 +85,7 @@ def _switchover_impacts(
             is_abrupt = traits_of(resource.agent).software is Software.REDIS
             reason = replica.describe(node)
             if traits_of(resource.agent).is_postgresql:  # a promoted standby has them empty
-                reason += " (except for unlogged tables)"
+                reason += " (but unlogged tables will be empty)"
             yield DataImpact(service, DataEffect.CURRENT if is_abrupt else DataEffect.KEPT, reason)
         elif replica.state is not ReplicaState.UNKNOWN:
             yield DataImpact(service, DataEffect.AT_RISK, replica.describe(node))

@@ -112,9 +112,11 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
         why += f" In addition, {describe(failures, most=2)}."
     if view.config(resource).meta_value("multiple-active") == "block":
         why += " The resource has multiple-active=block, so Pacemaker does not stop either instance."
+    # In maintenance mode, Pacemaker records no failure that a cleanup could clear.
+    last_step = "Then run `corotui maintenance off`." if view.state.maintenance else retry_step(resource)
     manual = (
         f"Check on {confirmed} whether the service is really {role}. If so, stop the instance that clients do not use, "
-        f"and check the data. If not, correct what its monitor tests. {retry_step(resource)}"
+        f"and check the data. If not, correct what its monitor tests. {last_step}"
     )
     is_left_alone = resource.blocked or not resource.managed or view.state.maintenance
     return Finding(

@@ -53,7 +53,7 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
         return
     reason = "the replication is synchronous"
     if traits.is_postgresql:  # the server does not show the settings of other sessions
-        reason += " (except for unlogged tables, and sessions that turn synchronous_commit off)"
+        reason += " (but unlogged tables will be empty, and a session can turn synchronous_commit off)"
     complete = []
     for node, replica in resource.replicas.items():
         if replica.commits_wait and replica.state is ReplicaState.IN_SYNC:
