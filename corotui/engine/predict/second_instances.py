@@ -107,12 +107,13 @@ async def _units_with(line: str, resources: Sequence[Resource], cib: Cib, shell:
 
 
 def _refusal(what: str, fix: str, node: str) -> Refusal:
-    step = f"First run `{fix}` on {node}." if fix else f"First stop it on {node}."
+    step = f"run `{fix}`" if fix else "stop it"
     return Refusal(
         RUNS_TWICE,
-        f"{what} The resource would run twice, and Pacemaker would then interrupt the service.",
-        next_step=f"{step} To proceed anyway, use --allow-finding {RUNS_TWICE}.",
+        f"{what} The resource would run twice, and Pacemaker would interrupt it. To prevent that, {step} on {node}.",
+        next_step=f"To proceed anyway, use --allow-finding {RUNS_TWICE}.",
         override=Override.FINDING,
+        is_diagnosed=True,
     )
 
 
@@ -122,4 +123,5 @@ def _unknown(node: str, unread: Unread) -> Refusal:
         f"It is unknown whether {node} would run a resource outside Pacemaker, because {unread.reason}.",
         next_step=f"Run `corotui doctor`. To proceed anyway, use --allow-finding {RUNS_TWICE}.",
         override=Override.FINDING,
+        is_diagnosed=True,
     )

@@ -491,7 +491,7 @@ def _ends_with_failure(history: ET.Element) -> bool:
         return call, changed, _is_last_failure(operation)
 
     last = max(history, key=order, default=None)
-    return last is not None and _is_last_failure(last) and last.get("rc-code") not in _SUCCESS_CODES
+    return last is not None and _is_last_failure(last) and last.get("interval", "0") != "0"
 
 
 def _clean_up(root: ET.Element, resource: str, node: str) -> None:
