@@ -46,7 +46,6 @@ UNDOCUMENTED_NAMES = {
 ARGPARSE_NAMES = {
     "_actions",
     "_fill_text",
-    "_get_option_tuples",
     "_get_values",
     "_optionals",
     "_positionals",
