@@ -164,3 +164,11 @@ def test_node_does_not_boot_with_an_enabled_unit_of_a_resource(start: Start, lin
     del node.files["/etc/enabled/app"]
     driver.run(*line.split(), "--dry-run", code=0 if "reboot" in line else 4)
     assert "resource-twice" not in str(driver.last.documents)
+
+
+def test_node_whose_corosync_is_masked_is_not_rebooted(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    driver = start(SINGLE)
+    driver.place_service("node1")
+    unit = Queries._unit
+    monkeypatch.setattr(Queries, "_unit", lambda self, name: unit(self, name).replace("=loaded", "=masked"))
+    assert driver.refusal_codes("reboot", "node3") == ["corosync-masked"]

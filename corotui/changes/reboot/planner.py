@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.changes.config.model import Plan
+from corotui.changes.config.plan.diagnosis import with_diagnosis
 from corotui.changes.config.plan.forecast import plan_context
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.reboot import refusals
@@ -70,6 +71,7 @@ async def plan_reboot(
     skipped = tuple(name for name in chosen if surveys[name].needs_reboot is False)
     names = [name for name in chosen if name not in skipped]
     restart = make_service_plan(situation, names, ServiceRequest("restart", tuple(names), StartOrder.ROLLING))
+    restart = await with_diagnosis(restart, shells, situation.inputs)
     predictor = _predictor(restart, situation)
     sample = None
     if predictor.source is not None:
