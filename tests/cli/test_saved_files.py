@@ -1,6 +1,7 @@
 """A file gives the same result however it was encoded, compressed or saved again."""
 
 import gzip
+import html
 import json
 from compression import zstd
 from pathlib import Path
@@ -115,8 +116,9 @@ def test_report_keeps_its_findings(run, tmp_path: Path, suffix: str, form: str) 
         ("json", lambda text: f"```json\n{text}\n```\n".encode()),
         ("json", lambda text: archive({"r.json": text})),
         ("html", lambda text: f"<!-- saved from url=(0010)r.html -->\n{text}".encode()),
+        ("json", lambda text: f"<!DOCTYPE html><p>See {{this}}:</p><pre>{html.escape(text)}</pre>".encode()),
     ],
-    ids=["sorted keys", "code block", "tar", "browser"],
+    ids=["sorted keys", "code block", "tar", "browser", "ticket"],
 )
 def test_report_is_recognized_beyond_the_first_block(run, tmp_path: Path, monkeypatch, suffix: str, save) -> None:
     text = failed_report(suffix)

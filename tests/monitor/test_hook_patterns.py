@@ -154,16 +154,16 @@ def test_part_of_a_retired_sentence_never_stops_matching_silently(file: Path) ->
 @pytest.mark.parametrize(
     ("pattern", "advice"),
     [
-        ("node3 joned", '"node1 joined"'),
+        ("node3 joned", '"node3 joined"'),
         ("Quorum lost", 'kinds = ["quorum-lost"]'),
         ("quorum", 'kinds = ["quorum-lost"]'),
         ("link * is donw", 'kinds = ["link-down"]'),
         ("link one to * is down", 'kinds = ["link-down"]'),
-        ("* was lsot", '"node1 was lost"'),
+        ("* was lsot", '"* was lost"'),
         ("* vanished*", 'kinds = ["node-lost"]'),
         ("app1 vanished", 'kinds = ["node-lost"]'),
         ("pgsql*runs*", 'kinds = ["resource-started"]'),
-        ("* passes again", 'kinds = ["check-restored"]'),
+        ("* passes again", 'Add ["check-restored"]'),
         ("not monitored", "cannot match"),
         ("", "cannot match"),
         ("x" * 1001, "1,000 characters"),
@@ -178,7 +178,7 @@ def test_empty_list_of_patterns_is_refused(file: Path) -> None:
 
 
 def test_patterns_and_kinds_that_exclude_each_other_are_refused(file: Path) -> None:
-    assert 'kinds = ["node-left"]' in refusal(file, "* left", kinds=["node-joined"])
+    assert 'Add ["node-left"]' in refusal(file, "* left", kinds=["node-joined"])
     assert '"link-down"' in refusal(file, "* left", kinds=["node-left", "link-down"])
     assert 'kinds = ["node-lost"]' in refusal(file, "* vanished*", kinds=["node-lost", "diagnosed"])
 

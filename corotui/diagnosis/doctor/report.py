@@ -145,7 +145,7 @@ def read_document(data: bytes, path: str) -> Bundle:
             raise FileError(path, "the report was written by a newer version of corotui; upgrade corotui to read it")
         return _read_bundle(document)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise FileError(path, f"the file is not a valid corotui report ({type(error).__name__})") from error
+        raise FileError(path, "the file is not a valid corotui report; it may be incomplete or edited") from error
 
 
 def _read_bundle(document: Mapping[str, Any]) -> Bundle:

@@ -123,7 +123,7 @@ def read_hooks(path: Path, nodes: Collection[str], report: EventSink) -> tuple[H
         for pattern in hook.events:
             if fault := _pattern_fault(hook, pattern, nodes):
                 raise FileError(str(path), fault, key=f"{where}: events")
-        if fault := _kinds_fault(hook):
+        if fault := _kinds_fault(hook, nodes):
             raise FileError(str(path), fault, key=f"{where}: kinds")
         for warning in _pattern_warnings(hook, nodes):
             report(Note(text=f"{path}: {where}: {warning}", is_warning=True))
@@ -144,25 +144,26 @@ def _pattern_fault(hook: Hook, pattern: str, nodes: Collection[str]) -> str:
     # Nodes can be added, Pacemaker Remote nodes are not in cluster.toml, and a diagnosis can have any text.
     if not is_outdated and hook.reach(pattern, current, PossibleNames()):
         return ""
+    node = _node_in([pattern], nodes)
     retired = retired or hook.reach(pattern, retired_sentences(), PossibleNames())
     if retired:
         kinds = _kinds_of(retired)
         return (
-            f"{shown} matches only a text that events no longer have. Use {_kinds_setting(kinds)} instead, or a "
-            f"pattern for {_examples(kinds)}."
+            f"{shown} matches only a text that events no longer have. Write a pattern for {_examples(kinds, node)}. "
+            f"Or remove `events`, and list all events that you want in `kinds`, as in {_kinds_setting(kinds)}."
         )
     if unselected := matching(pattern, current, intended):
         kinds = _kinds_of(unselected)
-        return f"{shown} matches only kinds of events that this hook does not get. Use {_kinds_setting(kinds)}."
-    examples = {example_text(sentence.kind): sentence.kind for sentence in current}
+        return f"{shown} matches only kinds of events that this hook does not get. Add {json.dumps(kinds)} to `kinds`."
+    examples = {example_text(sentence.kind, node): sentence.kind for sentence in current}
     (closest,) = get_close_matches(pattern, examples, n=1, cutoff=0)
     return (
         f'{shown} cannot match the whole text of any event. The most similar text is "{closest}". Correct the '
-        f"pattern, or use {_kinds_setting([examples[closest]])} instead."
+        f"pattern, or use {_kinds_setting([examples[closest]])} instead of `events`."
     )
 
 
-def _kinds_fault(hook: Hook) -> str:
+def _kinds_fault(hook: Hook, nodes: Collection[str]) -> str:
     """Return which of the hook's kinds none of its patterns can match, or ""."""
     if not hook.kinds:
         return ""
@@ -175,7 +176,7 @@ def _kinds_fault(hook: Hook) -> str:
     kind = min(unmatched)
     return (
         f'No pattern in `events` can match an event of the kind "{kind}", and an event must match both keys. Add a '
-        f"pattern for {_examples([kind])}, or remove the kind."
+        f"pattern for {_examples([kind], _node_in(hook.events, nodes))}, or remove the kind."
     )
 
 
@@ -190,9 +191,10 @@ def _pattern_warnings(hook: Hook, nodes: Collection[str]) -> Iterator[str]:
         if not hook.reach(pattern, current_sentences(), PossibleNames(nodes)):  # such as "* joned"
             yield f'The pattern "{excerpt(pattern, 60)}" matches only events of a node that is not in cluster.toml.'
     if lost := _kinds_of([sentence for sentence in retired if sentence.kinds not in matched]):
+        node = _node_in(hook.events, nodes)
         yield (
-            f"The patterns do not match {format_list(lost)}, whose text is now like {_examples(lost)}. Add a pattern "
-            "for these events, or list the events that you want in `kinds`."
+            f"The patterns do not match {format_list(lost)}, whose text is now like {_examples(lost, node)}. Add a "
+            "pattern for these events."
         )
 
 
@@ -207,8 +209,14 @@ def _kinds_setting(kinds: Sequence[EventKind]) -> str:
     return f"`kinds = {json.dumps(kinds)}`"
 
 
-def _examples(kinds: Sequence[EventKind]) -> str:
-    return format_list([f'"{example_text(kind)}"' for kind in kinds], most=_MAX_EXAMPLES)
+def _node_in(patterns: Sequence[str], nodes: Collection[str]) -> str:
+    """Return the node for an example, which the operator may copy: the one that the patterns name, or a wildcard."""
+    named = [node for node in nodes if any(node in pattern for pattern in patterns)]
+    return max(named, key=len, default="*")
+
+
+def _examples(kinds: Sequence[EventKind], node: str) -> str:
+    return format_list([f'"{example_text(kind, node)}"' for kind in kinds], most=_MAX_EXAMPLES)
 
 
 def _is_http_url(value: object) -> bool:

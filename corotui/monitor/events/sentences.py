@@ -109,12 +109,12 @@ def _sentences(texts: Mapping[EventKind, str], *, is_retired: bool) -> list[Even
     return sentences
 
 
-def example_text(kind: EventKind) -> str:
+def example_text(kind: EventKind, node: str) -> str:
     """Return the text of a typical event of this kind."""
     fields = EventFields(
-        nodes=("node1",), link=0, scope=LinkScope.NODE, seconds=5, resource="db", replication="behind", title="..."
+        nodes=(node,), link=0, scope=LinkScope.NODE, seconds=5, resource="db", replication="behind", title="..."
     )
-    return current_wording(kind, "node1", fields, EventSource.LIVE).text
+    return current_wording(kind, node, fields, EventSource.LIVE).text
 
 
 def matching(pattern: str, sentences: Iterable[EventSentence], names: PossibleNames) -> list[EventSentence]:

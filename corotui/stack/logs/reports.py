@@ -1,5 +1,6 @@
 """Recognize a file from `corotui report` by its content, however it was saved again."""
 
+import html
 import json
 from collections.abc import Iterable, Iterator
 from itertools import chain
@@ -20,6 +21,9 @@ _SEARCHED_FOR_KEY = 4 << 20
 """The key is the first one. If the keys were sorted, only the changes, the node list and corosync.conf precede it."""
 _PAGE_START = regex(_TITLE + rb"(?i:<!doctype\s+html|<html)\b")
 _DATA_START = regex(rb"""<script\b[^<>]{0,100}\bid=["']?corotui-report\b[^<>]{0,100}>""")
+_PASTED_START = regex(r'\{\s*"corotui_report"')
+_PAGE_SIGN = regex(_DATA_START.pattern + rb'|corotui_report(?:"|&quot;|&#34;)\s*:')
+"""The data of corotui's own page, or a report that was pasted into another page."""
 _OVERLAP = 256  # bytes
 
 
@@ -41,7 +45,7 @@ def find_report(chunks: Iterator[bytes]) -> tuple[bytes | None, Iterator[bytes]]
         sign = _KEY
         searched = _SEARCHED_FOR_KEY
     elif _PAGE_START.match(held[0]):
-        sign = _DATA_START
+        sign = _PAGE_SIGN
         searched = MAX_BYTES  # the data is at the end of the page
     else:
         return None, chain(held, chunks)
@@ -73,6 +77,8 @@ def load_report(data: bytes) -> Any:
         data = data[start.end() - 1 : data.rfind(b"}") + 1]
     elif script := _DATA_START.search(data):
         data = data[script.end() :].partition(b"</script>")[0]
+    elif pasted := _PASTED_START.search(text := html.unescape(data.decode())):
+        return json.JSONDecoder().raw_decode(text, pasted.start())[0]
     return json.loads(data)
 
 
