@@ -100,7 +100,6 @@ WITHOUT_INPUT = {
     "logs-missing": "It needs the collection of logs from nodes. See tests/diagnosis/doctor/.",
     "link-unusable": "It needs links that were chosen in a session.",
     "not-answered-yet": "It needs a node that answers late, during a diagnosis. See tests/diagnosis/doctor/.",
-    "removed-node-has-key": "It needs the journal of a removal. See tests/changes/config/test_removed_secrets.py.",
     "not-up-to-date": "It needs a cluster directory with a node that missed a change. See tests/workflow/.",
     "ring-changed": "It needs a history or an archive of logs, which a report lacks. See tests/diagnosis/doctor/.",
 }

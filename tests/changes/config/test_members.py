@@ -20,6 +20,7 @@ from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.members import MemberPlanner
 from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
+from corotui.changes.config.proxmox.database import describe_unseen
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
 from corotui.diagnosis.resets.model import NodeStack, ProxmoxHa
@@ -290,7 +291,8 @@ def test_skipping_a_proxmox_node_causes_warning_about_etc_pve_depending_on_coros
 ) -> None:
     plan = plan_members(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
     assert not plan.refusals
-    assert any("/etc/pve" in warning for warning in plan.warnings) is warned
+    others = [warning for warning in plan.warnings if warning != describe_unseen(["node3"])]
+    assert any("/etc/pve" in warning for warning in others) is warned
 
 
 def test_skipping_nodes_is_refused_if_remaining_nodes_have_no_quorum() -> None:

@@ -209,7 +209,7 @@ async def test_cleanup_of_an_ignored_failure_shows_the_restart_of_what_depends_o
     monitor = f"<operations>{element('op', name='monitor', interval='10s', on_fail='ignore')}</operations>"
     order = element("rsc_order", first="db", then="web")
     text = tools.started(cib(primitive("db", inner=monitor) + primitive("web"), prefer("db", "node1") + order))
-    plan = await plan_of(tools, with_result(text, "db", "node1", "monitor", 7), CleanupRequest("db"))
+    plan = await plan_for_cib(tools, with_result(text, "db", "node1", "monitor", 7), CleanupRequest("db"))
     assert ("restart", "web") in [(action.kind, action.resource) for action in plan.impact.actions]
     assert required_flags(plan) == (PACEMAKER,)
 
