@@ -88,6 +88,11 @@ def unclean_among(stack: Stack, node_ids: Collection[int | None]) -> tuple[str, 
     return tuple(node.name for node in stack.status.nodes if node.unclean and node.name in names)
 
 
+def stopped_pacemakers(nodes: Sequence[NodePlan], snapshots: Mapping[str, NodeSnapshot]) -> list[str]:
+    """Return the nodes on which the plan starts a stopped Pacemaker."""
+    return [name for name in pacemaker_starts(nodes) if not snapshots[name].pacemaker.running]
+
+
 def pacemaker_starts(nodes: Sequence[NodePlan]) -> tuple[str, ...]:
     """Return the nodes on which these plans start or restart Pacemaker."""
     return tuple(node.name for node in nodes if node.pacemaker and node.starts_daemons)

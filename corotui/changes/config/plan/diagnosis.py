@@ -14,7 +14,7 @@ from corotui.cluster.finding import SPLIT_BRAIN, Finding
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.nodes.node_plan import STARTS, ServiceAction
 from corotui.engine.predict.inputs import PlanInputs
-from corotui.engine.predict.resets import pacemaker_starts, stack_of
+from corotui.engine.predict.resets import stack_of, stopped_pacemakers
 from corotui.errors import CorotuiError, known_errors
 from corotui.monitor.model import NodeView
 from corotui.ssh.fanout import Shells
@@ -63,16 +63,11 @@ async def with_diagnosis(plan: Plan, shells: Shells, inputs: PlanInputs, repaire
 async def _with_second_instances(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
     state = plan.assumed.pacemaker
     cib = stack_of(inputs.snapshots).cib
-    names = {name: plan.assumed.all_names.get(name, name) for name in _stopped_pacemakers(plan, inputs)}
+    names = {name: plan.assumed.all_names.get(name, name) for name in stopped_pacemakers(plan.nodes, inputs.snapshots)}
     # The end of maintenance mode checks all nodes itself.
     if not names or state is None or cib is None or state.maintenance:
         return plan
     return replace(plan, failed_checks=(*await refuse_running(state, cib, shells, names), *plan.failed_checks))
-
-
-def _stopped_pacemakers(plan: Plan, inputs: PlanInputs) -> list[str]:
-    """Return the nodes on which the plan starts a stopped Pacemaker."""
-    return [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
 
 
 def _fenceable_starts(plan: Plan, inputs: PlanInputs) -> tuple[str, ...]:
@@ -80,7 +75,7 @@ def _fenceable_starts(plan: Plan, inputs: PlanInputs) -> tuple[str, ...]:
     cib = stack_of(inputs.snapshots).cib
     if cib is None or not cib.agents or not cib.is_fencing_enabled:
         return ()
-    names = [plan.assumed.all_names.get(name, name) for name in _stopped_pacemakers(plan, inputs)]
+    names = [plan.assumed.all_names.get(name, name) for name in stopped_pacemakers(plan.nodes, inputs.snapshots)]
     return tuple(name for name in names if name in cib.node_names.values())
 
 

@@ -8,7 +8,7 @@ from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.impact import QuorumEffect
 from corotui.engine.predict.inputs import PlanInputs
-from corotui.engine.predict.resets import pacemaker_starts, stack_of
+from corotui.engine.predict.resets import stack_of, stopped_pacemakers
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib
@@ -63,8 +63,7 @@ async def with_promotion_checks(plan: Plan, shells: Shells, inputs: PlanInputs) 
 def _starting(plan: Plan, inputs: PlanInputs) -> list[str]:
     """Return the Pacemaker names of the nodes on which the plan starts a stopped Pacemaker."""
     names = plan.assumed.all_names
-    own_names = [name for name in pacemaker_starts(plan.nodes) if not inputs.snapshots[name].pacemaker.running]
-    return [names.get(name, name) for name in own_names]
+    return [names.get(name, name) for name in stopped_pacemakers(plan.nodes, inputs.snapshots)]
 
 
 def _may_promote(plan: Plan, inputs: PlanInputs) -> bool:
