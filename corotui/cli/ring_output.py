@@ -76,7 +76,7 @@ def _overview_lines(ring: Ring, overview: Overview, context: RenderContext, list
     """Return the nodes and the grid with all resources, or no lines if the cluster has no services."""
     if not overview.rows:
         return []
-    nodes = render_nodes(ring, overview.nodes, context, is_open=True)
+    nodes = render_nodes(ring, overview.nodes, context)
     grid = render_folded_grid(overview, context, lambda _: True, lists_devices=lists_devices)
     return lines_of(plain_text(sections(nodes, grid)))
 

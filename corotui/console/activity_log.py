@@ -279,8 +279,6 @@ class LogPane(RowList):
     The operator can also enlarge the log to half or nearly all of the screen.
     """
 
-    DEFAULT_CSS = "LogPane { height: 0; }"
-
     follows = True
     _size_level = 0
     _shown: object = None

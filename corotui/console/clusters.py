@@ -15,6 +15,7 @@ from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, run_to_completion
 from corotui.console.background import BackgroundTasks
+from corotui.console.controls import Panel
 from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.node_form import NodeForm
@@ -30,7 +31,7 @@ from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
 from corotui.console.terminal.pages import OpenCluster
-from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
+from corotui.console.widgets import CommandInput, FormFields, HeaderBar, KeyHints, MessageBar, RowList
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
@@ -125,7 +126,6 @@ def short_path(path: Path, width: int) -> str:
 class ClusterListScreen(ConsolePart, Screen[None]):
     """The screen that lists all known clusters."""
 
-    DEFAULT_CSS = "ClusterListScreen { background: $background; overflow: hidden; }"
     AUTO_FOCUS = "RowList"
 
     def __init__(
@@ -160,8 +160,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.background = BackgroundTasks(self.show_message, user_state_folder() / "console.log")
         """The background tasks that poll and import clusters."""
         # Keep references to the widgets, because a status can arrive while the screen is being removed.
-        self._header = StatusLine()
+        self._header = HeaderBar()
         self._rows = RowList()
+        self._panel = Panel(self._rows)
         self._message_bar = MessageBar()
         self._key_hints = KeyHints()
         self._command = CommandInput()
@@ -197,10 +198,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def compose(self) -> ComposeResult:
         yield self._header
-        yield HorizontalRule()
-        yield self._rows
+        yield self._panel
         yield self._message_bar
-        yield HorizontalRule()
         yield self._key_hints
         yield self._command
 
@@ -220,7 +219,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         if self.is_attached:
             width = self.app.size.width
             self._header.show(summary_line(self.directories, self.seen, self.style_context.render_context(width)))
-            context = self.style_context.render_context(width - 3)
+            self._panel.show_title("Clusters")
+            context = self.style_context.render_context(width - 4)
             self._rows.set_rows(cluster_rows(self.directories, self.seen, context))
             self._key_hints.set_keys(self._keys if self.directories else self._keys[1:], self._always)
 

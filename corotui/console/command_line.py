@@ -16,7 +16,7 @@ from corotui.console.reboot import open_reboot
 from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
-from corotui.console.style import PALETTES
+from corotui.console.themes import THEME_NAMES
 from corotui.engine.requests import ServiceRequest
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.state import Step
@@ -74,7 +74,7 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
 
 
 def _select(screen: CommandScreen, name: str, about: object) -> None:
-    screen.in_pane(name, lambda pane: pane.row_list.select(about))
+    screen.in_pane(name, lambda pane: pane.select(about))
 
 
 def run_command(screen: CommandScreen, text: str) -> None:
@@ -209,7 +209,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "restore": partial(screen.in_pane, Step.ROLLOUT, lambda pane: pane.press("b")),
         "save log": console.save_log,
         **({} if console.is_saved else {"save cluster": console.offer_to_save}),
-        **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
+        **{f"theme {name}": partial(screen.use_theme, name) for name in THEME_NAMES},
         "refresh": console.discover,
         "review": partial(console.show_extra_pane, "review"),
         "reboot": partial(open_reboot, console),  # late, so that `:re` does not complete to a reboot

@@ -28,7 +28,6 @@ from corotui.conf.offers import check_with_offers
 from corotui.conf.size import MAX_CONF_SIZE
 from corotui.conf.version import Version
 from corotui.console.render.layout import GLYPHS
-from corotui.console.style import PALETTES
 from corotui.console.terminal.app import ConsolePart
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, replace_file
@@ -45,13 +44,6 @@ _SETTING = regex(r"^\s*([A-Za-z0-9_.-]+)\s*:")
 class Editor(ConsolePart, TextArea):
     """The text area of the Configuration step. Tab accepts a suggestion, and Esc leaves the editor."""
 
-    DEFAULT_CSS = """
-    Editor, Editor:focus { border: none; padding: 0; background: $background; color: $foreground; }
-    Editor { scrollbar-size-vertical: 1; scrollbar-size-horizontal: 0; }
-    Editor .text-area--gutter { color: $context; background: $background; }
-    Editor .text-area--cursor-gutter { color: $foreground; background: $background; text-style: none; }
-    Editor:focus .text-area--cursor-gutter { background: $panel; }
-    """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("tab", "complete", show=False, priority=True),
         Binding("enter", "new_line", show=False, priority=True),
@@ -76,14 +68,14 @@ class Editor(ConsolePart, TextArea):
         self.target_release = DEFAULT_RELEASE
         """The corosync version whose options are suggested."""
         self._diagnostics: Sequence[Diagnostic] = ()
-        for name, palette in PALETTES.items():
-            # Set only the background, so that the cursor line keeps its text colors.
-            self.register_theme(TextAreaTheme(name, cursor_line_style=palette.cursor_elsewhere))
 
     def on_mount(self) -> None:
         self.watch(self.app, "theme", self._use_theme)
 
     def _use_theme(self, name: str) -> None:
+        # Set only the background, so that the cursor line keeps its text colors.
+        cursor_line = Style(bgcolor=self.style_context.palette.bar_styles[""].bgcolor)
+        self.register_theme(TextAreaTheme(name, cursor_line_style=cursor_line))
         self.theme = name
 
     def set_diagnostics(self, diagnostics: Sequence[Diagnostic]) -> None:

@@ -17,6 +17,7 @@ from textual.screen import Screen
 from corotui.cluster.phrasing import format_clock, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import EXAMPLE_COMMANDS, commands, palette_entries, run_command
+from corotui.console.controls import Panel, ScreenTabs
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
@@ -28,10 +29,11 @@ from corotui.console.navigation import (
     SETUP_STEPS,
     TABS,
     ExtraPane,
-    render_tabs,
+    current_tab,
     screen_of,
     screen_order,
     screens_by_command,
+    tab_keys,
 )
 from corotui.console.notice import Notice
 from corotui.console.panes.base import StepPane
@@ -41,14 +43,15 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, 
 from corotui.console.render.progress import describe_wait
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine, TabLine
+from corotui.console.themes import remember_theme
+from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
 _OLD_ERROR = 60.0  # seconds
-LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
+LOG_MIN_HEIGHT = 14  # lines below which the log and the tabs are hidden
 
 
 @runtime_checkable
@@ -90,14 +93,8 @@ def _is_end_of_reboot(state: WorkflowState) -> bool:
 class MainScreen(ConsolePart, Screen[None]):
     """The screen of one open cluster."""
 
-    DEFAULT_CSS = """
-    MainScreen { background: $background; overflow: hidden; }
-    MainScreen #middle { height: 1fr; }
-    MainScreen #middle > Vertical { width: 1fr; }
-    MainScreen #middle > RowList { width: 17; scrollbar-size-vertical: 0; }
-    """
     AUTO_FOCUS = ""
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("shift+tab", "switch_focus", show=False)]
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("shift+tab", "switch_focus(-1)", show=False)]
 
     def __init__(self, console: Session) -> None:
         super().__init__()
@@ -109,8 +106,8 @@ class MainScreen(ConsolePart, Screen[None]):
         """The pane that is shown."""
         self.log_pane = LogPane()
         """The log under the pane."""
-        self._header = StatusLine()
-        self._step_list = RowList(focusable=False)
+        self._header = HeaderBar()
+        self._step_list = RowList(focusable=False, id="steps")
         self._deviations = MessageBar()
         self._wait = MessageBar()
         self.message_bar = MessageBar()
@@ -118,18 +115,17 @@ class MainScreen(ConsolePart, Screen[None]):
         self._error = ("", 0.0)  # with the time at which it appeared
         self._notice: Notice | None = None
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
-        self._log_rule = HorizontalRule()
-        self._tabs = TabLine()
-        self.footer_rule = HorizontalRule()
-        """The horizontal line above the footer."""
-        self._key_hints = KeyHints()
+        self._log_panel = Panel(self.log_pane, id="log")
+        self._tabs = ScreenTabs()
+        self.footer = KeyHints()
+        """The last line, with the keys."""
         self._command_input = CommandInput(self._command_closed)
         back = "go back, clear a filter, leave the log, or stop at a safe point"
         built_in = (
             KeyBinding("escape", "back", self._go_back, back),
             KeyBinding("left", "previous", partial(self._move, -1), "go to the previous screen"),
             KeyBinding("right", "next", partial(self._move, 1), "go to the next screen"),
-            KeyBinding("tab", "other pane", self.action_switch_focus, "switch between the screen and the log"),
+            KeyBinding("tab", "next panel", self.action_switch_focus, "go to the next panel, and then to the log"),
             KeyBinding("full_stop", "actions", self._show_actions, "list the actions for the selected item"),
             KeyBinding("question_mark", "help", self.show_help, "show this help"),
             KeyBinding(
@@ -185,21 +181,19 @@ class MainScreen(ConsolePart, Screen[None]):
         yield self._tabs
         with Horizontal(id="middle"):
             yield self._step_list
-            with Vertical():
+            with Vertical(id="page"):
                 yield self.pane
                 yield self.message_bar
                 yield self._keymap_notice
                 yield self._deviations
                 yield self._wait
-                yield self._log_rule
-                yield self.log_pane
-        yield self.footer_rule
-        yield self._key_hints
+                yield self._log_panel
+        yield self.footer
         yield self._command_input
 
     def on_mount(self) -> None:
         self._apply_breakpoints()  # before the first frame, so that its layout is final
-        self.pane.row_list.focus()
+        self.pane.take_focus()
         self.console.start()
         self.app.call_after_refresh(lambda: self.pane.activate())  # its imports would delay the first frame
         self._keymap_notice.failure = self.style_context.keymap.start_message
@@ -235,7 +229,7 @@ class MainScreen(ConsolePart, Screen[None]):
                 if not pane.is_attached:
                     await self.mount(pane, before=self.message_bar)
                 if not self._command_input.has_focus_within:  # do not interrupt typing in the command line
-                    pane.row_list.focus()
+                    pane.take_focus()
                 if not resumes:
                     pane.activate()
         self.render_all()
@@ -284,8 +278,9 @@ class MainScreen(ConsolePart, Screen[None]):
         self.message_bar.message = text
 
     def use_theme(self, name: str) -> None:
-        """Switch to another theme."""
+        """Switch to another theme, also for the next session."""
         self.console_app.use_theme(name)
+        self.console.attempt(partial(remember_theme, name))
 
     def _redraw(self) -> None:
         self.console_app.redraw()
@@ -320,13 +315,13 @@ class MainScreen(ConsolePart, Screen[None]):
         self.render_all()
 
     def _apply_breakpoints(self) -> None:
-        """Hide the step list if the screen is narrow. Hide the log and the horizontal lines if the screen is short."""
+        """Hide the step list if the screen is narrow. Hide the log and the tabs if the screen is short."""
         width, height = self.app.size
         needed = STEP_LIST_MIN_WIDTH_WITH_TEXT if isinstance(self.pane, TextPane) else STEP_LIST_MIN_WIDTH
         self._step_list.display = width >= needed and not self.pane.needs_full_width
-        for rule in (self._tabs, self.footer_rule):
-            rule.display = height >= LOG_MIN_HEIGHT
-        self._log_rule.display = height >= LOG_MIN_HEIGHT and self.log_pane.is_open
+        self._tabs.display = height >= LOG_MIN_HEIGHT
+        self._log_panel.set_class(height < LOG_MIN_HEIGHT or not self.log_pane.is_open, "closed")
+        self._log_panel.show_title("Commands")
         self.log_pane.display = height >= LOG_MIN_HEIGHT or self.log_pane.is_enlarged
         self.log_pane.set_screen_height(height)
 
@@ -348,10 +343,9 @@ class MainScreen(ConsolePart, Screen[None]):
         style_context.changed_keys = changed_keys({**chosen, **self._chosen_pane_keys})
         context = style_context.render_context(self.app.size.width)
         has_fencing = Step.FENCING in state.setup_steps
-        tabs = render_tabs(
-            self._tab_pane, chosen, context.width - 1, ascii=style_context.ascii, has_fencing=has_fencing
-        )
-        self._tabs.show_tabs(tabs)
+        keys = tab_keys(chosen, context.width, ascii=style_context.ascii, has_fencing=has_fencing)
+        current = current_tab(self._tab_pane)
+        self._tabs.show_tabs({**keys, current: keys.get(current, "")}, current)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
         if self._notice is not None:
@@ -371,7 +365,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self.console.overview,
             readonly=self.console.readonly,
             has_cause=self._wanted not in (OVERVIEW, "doctor"),  # these screens show it themselves
-            shown=lambda: plain_text(self.pane.row_list.rows[: self.pane.last_size.height]),
+            shown=lambda: plain_text(self.pane.top_rows),
         )
 
     def _render_change(self, state: WorkflowState) -> None:
@@ -406,7 +400,7 @@ class MainScreen(ConsolePart, Screen[None]):
         if self.message_bar.failure and not self.log_pane.is_open:
             wanted.append("l")  # the log has the command that failed
         always_shown = [key for key in self.global_keys if key.key in wanted]
-        self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
+        self.footer.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
     # Keys and mouse
 
@@ -510,7 +504,7 @@ class MainScreen(ConsolePart, Screen[None]):
         elif focused.filter_text:
             focused.set_filter("")
         elif focused is self.log_pane:
-            self.action_switch_focus()
+            self.pane.take_focus()
         elif isinstance(self.pane, TextPane) and self.pane.clear_search():
             self.render_all()
         elif not self.pane.press("escape"):
@@ -527,10 +521,11 @@ class MainScreen(ConsolePart, Screen[None]):
             else:
                 self._move(-1)
 
-    def action_switch_focus(self) -> None:
-        """Move the focus between the pane and the log."""
-        to_log = self.log_pane.display and not self.log_pane.has_focus
-        (self.log_pane if to_log else self.pane.row_list).focus()
+    def action_switch_focus(self, direction: int = 1) -> None:
+        """Move the focus to the next (1) or the previous (-1) panel of the pane. The log comes after the last."""
+        stops = [*self.pane.focus_order, *([self.log_pane] if self.log_pane.display else [])]
+        current = next((index for index, widget in enumerate(stops) if widget.has_focus), 0)
+        self.set_focus(stops[(current + direction) % len(stops)])
         self.render_all()
 
     def _filter(self) -> None:
@@ -541,11 +536,11 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _open_command_input(self, prefix: str) -> None:
         """Replace the footer with the input line for `:` or `/`."""
-        self._key_hints.display = False
+        self.footer.display = False
         self._command_input.open(prefix, self._focused_list, commands(self) if prefix == ":" else ())
 
     def _command_closed(self, command: str) -> None:
-        self._key_hints.display = True
+        self.footer.display = True
         if command:
             run_command(self, command)
         self.render_all()
@@ -576,6 +571,9 @@ class MainScreen(ConsolePart, Screen[None]):
         self.console.show_message(self.console.clipboard.copy(text, what))
 
     def on_row_list_moved(self) -> None:
+        self.update_key_hints()
+
+    def on_ring_picture_moved(self) -> None:
         self.update_key_hints()
 
     def on_mouse_down(self) -> None:

@@ -5,7 +5,6 @@ from typing import Literal, NamedTuple
 
 from corotui.cluster.suggestions import Screen
 from corotui.console.keys import NO_KEY, display_key
-from corotui.console.render.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs"]
@@ -66,28 +65,17 @@ def screen_of(pane: str) -> str:
     return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
-def render_tabs(
-    pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool, has_fencing: bool
-) -> list[tuple[str, StyledLine]]:
-    """Return the parts of the navigation line, each with the default key that a click presses, or "".
+def current_tab(pane: str) -> str:
+    """Return the name of the tab to which a pane belongs."""
+    return SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
 
-    `chosen` has the operator's keys. A narrow line shows no keys.
-    """
-    current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
-    parts: list[tuple[str, StyledLine]] = []
-    tabs = [tab for tab in TABS if has_fencing or tab.name != Step.FENCING]
-    for has_keys in (True, False):
-        parts = []
-        for tab in tabs:
+
+def tab_keys(chosen: Mapping[str, str], width: int, *, ascii: bool, has_fencing: bool) -> dict[str, str]:
+    """Return the key to show for each tab. `chosen` has the operator's keys. A narrow line shows none."""
+    keys = {}
+    for tab in TABS:
+        if has_fencing or tab.name != Step.FENCING:
             key = chosen.get(tab.key, tab.key)
-            shown_key = f"{display_key(key, ascii=ascii)} " if has_keys and key != NO_KEY else ""
-            title = tab.name.capitalize()
-            if tab.name == current:
-                label = StyledLine((f"[{shown_key}{title}]", "key"))
-            else:
-                label = StyledLine(" ", (shown_key, "accent"), (title, "context"), " ")
-            parts.append((tab.key, label))
-        used = sum(line.width for _, line in parts)
-        if used < width:
-            return [*parts, ("", StyledLine(("─" * (width - used), "rule")))]
-    return parts
+            keys[tab.name] = "" if key == NO_KEY else display_key(key, ascii=ascii)
+    needed = sum(len(f" {key} {name} ") for name, key in keys.items())
+    return keys if needed <= width else dict.fromkeys(keys, "")

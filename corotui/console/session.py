@@ -127,6 +127,8 @@ class Session:
         """Commands, output and messages of this session."""
         self.incident_at: float | None = None
         """The time whose incident the Incidents screen should show next."""
+        self.moment_at: float | None = None
+        """The time that the Ring screen should show next."""
         self.log_focus: LogFocus | None = None
         """What the Logs screen shows."""
         self.before_logs: ExtraPane | None = None
@@ -540,8 +542,9 @@ class Session:
         """Open the form for a new node, in the step that shows its checks."""
         self._view.press_in(Step.NODES, "a")
 
-    def show_ring(self) -> None:
-        """Show the Ring screen."""
+    def show_ring(self, at: float | None = None) -> None:
+        """Show the Ring screen, at a Unix time if one is given."""
+        self.moment_at = at
         self.workflow.go_to(Step.RING)
         self._view.show_extra_pane("ring")
 

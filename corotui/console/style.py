@@ -1,8 +1,4 @@
-"""Themes, character sets, and the conversion of styled lines to terminal cells.
-
-There are three themes: dark, light, and the terminal's own 16 colors. Each theme defines the appearance of the semantic
-styles. Red always means broken, and yellow always means that something needs attention.
-"""
+"""The theme, clock, keys and character set of a terminal, and the conversion of styled lines to its cells."""
 
 import os
 import sys
@@ -12,127 +8,17 @@ from dataclasses import field, replace
 
 from rich.segment import Segment
 from rich.style import Style
+from textual.content import Content
 from textual.strip import Strip
-from textual.theme import BUILTIN_THEMES, Theme
+from textual.style import Style as TextStyle
 
 from corotui.classes import dataclass
 from corotui.cluster.suggestions import NO_TARGET, Screen, Target
 from corotui.console.keymap.reader import keymap_file, read_keymap
 from corotui.console.keys import Keymap
-from corotui.console.render.layout import Piece, RenderContext, StyledLine, StyleName, to_ascii
+from corotui.console.render.layout import Piece, RenderContext, StyledLine, to_ascii
+from corotui.console.themes import DARK, Palette, choose_palette, remembered_theme
 from corotui.errors import UsageError
-
-
-@dataclass(frozen=True, slots=True, eq=False)  # compared by identity, because each theme has one instance
-class Palette:
-    """The colors of a theme."""
-
-    theme: Theme
-    """The colors of Textual's own widgets."""
-    styles: Mapping[StyleName, Style]
-    """The appearance of each style of a StyledLine."""
-    cursor: Style
-    """The style of the selected row in the focused list."""
-    cursor_elsewhere: Style
-    """The style of the selected row in a list that does not have the focus."""
-
-
-# (dark, light). The terminal shows the nearest color of the 256-color palette.
-_COLORS: Mapping[StyleName, tuple[str, str]] = {
-    "": ("#dcdcdc", "#1c1c1c"),
-    "accent": ("#87afd7", "#005f87"),
-    "verified": ("#87d787", "#005f00"),
-    "needs": ("#d7af5f", "#875f00"),
-    "broken": ("#ff8787", "#af0000"),
-    "context": ("#949494", "#626262"),
-    "rule": ("#444444", "#c7c7c7"),
-}
-_BARS: Mapping[StyleName, Style] = {
-    "alarm": Style(color="#ffffff", bgcolor="#af0000", bold=True),
-    "caution": Style(color="#000000", bgcolor="#ffd75f", bold=True),
-    "working": Style(color="#ffffff", bgcolor="#005f87", bold=True),
-}
-_BACKGROUND = ("#1c1c1c", "#ffffff")
-_PANEL = ("#262626", "#f0f0f0")
-_CURSOR = ("#3a3a3a", "#d7d7ff")
-
-
-def _make_palette(name: str, column: int) -> Palette:
-    """Return the palette for one column of the color tables: 0 for dark, 1 for light."""
-    colors = {style: both[column] for style, both in _COLORS.items()}
-    background = _BACKGROUND[column]
-    panel = _PANEL[column]
-    styles = {style: Style(color=color, bgcolor=background) for style, color in colors.items()}
-    bold = Style(bold=True)
-    theme = Theme(
-        name=name,
-        primary=colors["accent"],
-        foreground=colors[""],
-        background=background,
-        panel=panel,
-        dark=name == "dark",
-        variables={"rule": colors["rule"], "context": colors["context"]},
-    )
-    return Palette(
-        theme,
-        {**styles, **_BARS, "strong": styles[""] + bold, "key": styles["accent"] + bold},
-        cursor=Style(bgcolor=_CURSOR[column]),
-        cursor_elsewhere=Style(bgcolor=panel),
-    )
-
-
-DARK = _make_palette("dark", 0)
-LIGHT = _make_palette("light", 1)
-
-_ANSI = BUILTIN_THEMES["ansi-dark"]
-TERMINAL = Palette(
-    replace(
-        _ANSI,
-        name="terminal",
-        primary="ansi_cyan",
-        variables={
-            **_ANSI.variables,
-            "rule": "ansi_default",
-            "context": "ansi_default",
-            "input-cursor-foreground": "ansi_default",
-            "input-cursor-background": "ansi_default",
-            "input-cursor-text-style": "reverse",
-        },
-    ),
-    {
-        "": Style(),
-        "accent": Style(color="cyan"),
-        "verified": Style(color="green"),
-        "broken": Style(color="red"),
-        "needs": Style(color="yellow"),
-        "context": Style(dim=True),
-        "strong": Style(bold=True),
-        "key": Style(color="cyan", bold=True),
-        "rule": Style(dim=True),
-        "alarm": Style(color="red", bold=True, reverse=True),
-        "caution": Style(color="yellow", bold=True, reverse=True),
-        "working": Style(color="cyan", reverse=True),
-    },
-    cursor=Style(bold=True),
-    cursor_elsewhere=Style(),
-)
-
-PALETTES: Mapping[str, Palette] = {palette.theme.name: palette for palette in (DARK, LIGHT, TERMINAL)}
-
-
-def choose_palette(environ: Mapping[str, str]) -> Palette:
-    """Return the terminal theme if the terminal has few colors, otherwise the dark or light theme.
-
-    Reads NO_COLOR, COROTUI_THEME, COLORTERM, TERM and COLORFGBG, whose last number is the background (7 and 15 are
-    light).
-    """
-    if environ.get("NO_COLOR"):
-        return TERMINAL
-    if chosen := PALETTES.get(environ.get("COROTUI_THEME", "")):
-        return chosen
-    if environ.get("COLORTERM") not in ("truecolor", "24bit") and "256color" not in environ.get("TERM", ""):
-        return TERMINAL
-    return LIGHT if environ.get("COLORFGBG", "").rpartition(";")[2] in ("7", "15") else DARK
 
 
 @dataclass(slots=True)
@@ -167,10 +53,23 @@ class StyleContext:
         """
         styles = self.palette.styles
         pieces = line.truncate(width).pieces if first is None else (first, *line.truncate(width - 1).pieces)
-        if background is not None:  # dim text has too little contrast with the cursor
+        if background:  # dim text has too little contrast with the cursor
             styles = {**styles, "context": styles[""], "rule": styles["context"]}
         segments = [Segment(self.transliterate(text), styles[style] + background) for text, style in pieces]
         return Strip(segments).adjust_cell_length(width, background or styles[""])
+
+    def to_bar(self, line: StyledLine, width: int) -> Strip:
+        """Like `to_strip`, on the background of the header and the footer."""
+        styles = self.palette.bar_styles
+        segments = [Segment(self.transliterate(text), styles[style]) for text, style in line.truncate(width).pieces]
+        return Strip(segments).adjust_cell_length(width, styles[""])
+
+    def to_content(self, line: StyledLine) -> Content:
+        """Return the line for one of Textual's widgets, which would read a string as markup."""
+        styles = self.palette.styles
+        return Content.assemble(
+            *((self.transliterate(text), TextStyle.from_rich_style(styles[style])) for text, style in line.pieces)
+        )
 
     def transliterate(self, text: str) -> str:
         """Replace each character that the terminal cannot show with one that it can."""
@@ -193,7 +92,7 @@ def terminal_style(*, ascii: bool = False) -> StyleContext:
         )
     encoding = getattr(sys.__stderr__, "encoding", None) or "ascii"
     return StyleContext(
-        choose_palette(os.environ),
+        choose_palette(os.environ, remembered_theme()),
         keymap=read_keymap(keymap_file(os.environ)),
         # Linux console fonts, also used by remote management consoles, lack most of the other glyphs.
         ascii=ascii or kind == "linux" or "utf" not in encoding.lower() or _is_ascii_terminal(os.environ),

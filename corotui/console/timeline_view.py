@@ -7,8 +7,8 @@ from typing import Final
 
 from corotui.cluster.finding import MEMBER_MISSING, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark
-from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
+from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark
+from corotui.console.render.timeline import LABEL, render_legend, render_timeline, timeline_cells
 from corotui.console.session import Session
 from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.events.kinds import EventKind
@@ -67,6 +67,8 @@ class TimelineView:
         self._merged: tuple[RingPast, RingPast, RingPast] = (_NOTHING, _NOTHING, _NOTHING)
         self._built: tuple[RingPast, Timeline] | None = None
         self._events: list[RingEvent] = []  # at the cursor
+        self.legend = EMPTY_LINE
+        """The meaning of the marks that `render` has drawn last."""
         self.activity: list[str] = []
         """Sentences about what the machines were doing at the cursor."""
 
@@ -114,8 +116,8 @@ class TimelineView:
         self._fit = (_NOTHING, 0.0, self._fit[2])
         self._console.request_frame()
 
-    def render(self, ring: Ring, context: RenderContext, height: int, limit: int) -> list[Row]:
-        """Return the timeline, with the selected moment or the legend below it. See `render_timeline` for the sizes."""
+    def render(self, ring: Ring, context: RenderContext, height: int) -> list[Row]:
+        """Return the timeline, with the selected moment below it. Lanes share a row if `height` is too low."""
         self._fit_span(context.now)
         span = self.span
         is_old = self.cursor is not None and self.cursor < context.now - 0.98 * span
@@ -131,9 +133,11 @@ class TimelineView:
             missing = {finding.node for finding in ring.findings if finding.code == MEMBER_MISSING}
             lacks_quorum = ring.is_quorum_known and not ring.quorate and any(view.is_responding for view in ring.nodes)
             timeline = with_present_faults(timeline, missing, _links_never_up(ring), lacks_quorum=lacks_quorum)
-        below = [render_legend(timeline)] if self.cursor is None else self._render_moment(self.cursor, context)
+        self.legend = render_legend(timeline)
+        below = [] if self.cursor is None else self._render_moment(self.cursor, context)
         below = below[: max(1, height // 4)]
-        rows = render_timeline(timeline, height - len(below), context.now, self.cursor, limit=limit - len(below))
+        room = height - len(below)
+        rows = render_timeline(timeline, room, context.now, self.cursor, limit=room)
         return [*rows, *below]
 
     def _load(self, axis: Axis, now: float) -> None:
@@ -153,6 +157,17 @@ class TimelineView:
         self._console.request_frame()
 
     # The cursor
+
+    def time_at(self, column: int) -> float | None:
+        """Return the moment that a column of the rows shows: its first event, or else its middle."""
+        if self._built is None or not 0 <= column - LABEL < self._built[1].axis.cells:
+            return None
+        axis = self._built[1].axis
+        since = axis.since + (column - LABEL) * axis.step
+        event = self.adjacent(since, back=False)
+        if event is not None and event < since + axis.step:
+            return event
+        return min(since + axis.step / 2, self._console.style_context.now())
 
     def adjacent(self, at: float, *, back: bool) -> float | None:
         """Return the next or the previous moment that the monitor or the loaded history knows."""

@@ -257,7 +257,7 @@ class TourScreen(MainScreen):
         self._guide.styles.height = HEIGHT
 
     def on_mount(self) -> None:
-        self.mount(self._guide, before=self.footer_rule)
+        self.mount(self._guide, before=self.footer)
 
     def render_all(self) -> None:
         super().render_all()

@@ -1,6 +1,5 @@
-"""The console's widgets: lines, key hints, buttons, row lists and input fields."""
+"""The console's widgets: lines, key hints, row lists and input fields."""
 
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import groupby, pairwise
 from operator import attrgetter
@@ -21,15 +20,13 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from corotui.console.keys import KeyBinding, choose_hints
-from corotui.console.render.layout import BLANK, EMPTY_LINE, Piece, Row, StyledLine, faint, mark
+from corotui.console.render.layout import BLANK, EMPTY_LINE, Row, StyledLine, faint, mark
 from corotui.console.terminal.app import ConsolePart
 from corotui.ssh.prompts import Secret
 
 
 class StatusLine(ConsolePart, Widget):
     """Shows a single styled line."""
-
-    DEFAULT_CSS = "StatusLine { height: 1; width: 1fr; }"
 
     def __init__(self, line: StyledLine = EMPTY_LINE) -> None:
         super().__init__()
@@ -46,54 +43,36 @@ class StatusLine(ConsolePart, Widget):
         return self.style_context.to_strip(self.line if y == 0 else EMPTY_LINE, self.size.width)
 
 
-class HorizontalRule(StatusLine):
-    """A full-width horizontal rule."""
+class HeaderBar(StatusLine):
+    """The first line of a screen."""
 
     def render_line(self, y: int) -> Strip:
-        width = self.size.width
-        return self.style_context.to_strip(self.style_context.render_context(width).rule(), width)
+        return self.style_context.to_bar(self.line, self.size.width)
 
 
-class ClickableLine(ConsolePart, Widget):
-    """A line of several texts side by side. Clicking a text runs the action associated with that text."""
+class KeyHints(ConsolePart, Widget):
+    """The footer, which shows as many keys as fit. A click runs the screen's `click_key` action.
 
-    DEFAULT_CSS = "ClickableLine { height: 1; width: 1fr; }"
+    Textual's `Footer` mounts a widget for each key whenever one changes, which happens with most moves of the cursor.
+    """
 
-    _parts: Sequence[tuple[str, StyledLine]] = ()
+    _hints: Sequence[tuple[str, StyledLine]] = ()
 
-    def show_parts(self, parts: Sequence[tuple[str, StyledLine]]) -> None:
-        """Set the texts to show, as (Textual action, text) pairs. A text with an empty action is not clickable."""
-        if parts != self._parts:
-            self._parts = parts
+    def set_keys(self, keys: Sequence[KeyBinding], always: Sequence[KeyBinding]) -> None:
+        """Set the key hints in the footer, most important first. The keys in `always` are shown last."""
+        hints = choose_hints(keys, always, self.app.size.width, ascii=self.style_context.ascii)
+        if hints != self._hints:
+            self._hints = hints
             self.refresh()
 
     def render_line(self, y: int) -> Strip:
         style = self.style_context
         width = self.size.width
-        strips = [style.to_strip(EMPTY_LINE, 1)]
-        for action, text in self._parts:
-            strip = style.to_strip(text, text.width)
-            strips.append(strip.apply_meta({"@click": action}) if action else strip)
-        return Strip.join([*strips, style.to_strip(EMPTY_LINE, width)]).crop(0, width)
-
-
-class KeyHints(ClickableLine):
-    """The footer, which shows as many keys as fit. A click runs the screen's `click_key` action."""
-
-    def set_keys(self, keys: Sequence[KeyBinding], always: Sequence[KeyBinding]) -> None:
-        """Set the key hints in the footer, most important first. The keys in `always` are shown last."""
-        parts: list[tuple[str, StyledLine]] = []
-        for key, text in choose_hints(keys, always, self.app.size.width, ascii=self.style_context.ascii):
-            parts += (f"screen.click_key({key!r})", text), ("", StyledLine("   "))
-        self.show_parts(parts)
-
-
-class TabLine(ClickableLine):
-    """The navigation line. A click runs the screen's `click_tab` action."""
-
-    def show_tabs(self, parts: Sequence[tuple[str, StyledLine]]) -> None:
-        """Set the texts to show, each with the default key of its screen, or with "" if it is not clickable."""
-        self.show_parts([(key and f"screen.click_tab({key!r})", text) for key, text in parts])
+        strips = [style.to_bar(EMPTY_LINE, 1)]
+        for key, text in self._hints:
+            strips.append(style.to_bar(text, text.width).apply_meta({"@click": f"screen.click_key({key!r})"}))
+            strips.append(style.to_bar(EMPTY_LINE, 3))
+        return Strip.join([*strips, style.to_bar(EMPTY_LINE, width)]).crop(0, width)
 
 
 _LABEL_WIDTH = 10  # minimum cells for the labels of a form
@@ -104,8 +83,6 @@ _MAX_LINES = 6  # lines of a message that are shown
 
 class MessageBar(ConsolePart, Widget):
     """Shows a message or an error."""
-
-    DEFAULT_CSS = "MessageBar { height: auto; }"
 
     message: Reactive[str] = reactive("", layout=True)
     """A message that is shown until the next key press, or ""."""
@@ -130,57 +107,6 @@ class MessageBar(ConsolePart, Widget):
         width = self.size.width
         line = lines[y] if y < len(lines) else EMPTY_LINE  # a new text may be shorter than the layout
         return self.style_context.to_strip(line, width)
-
-
-Buttons = Mapping[str, str]
-"""The label of each button of a dialog, by key. The first button is the default and changes nothing."""
-_STEPS = {"left": -1, "h": -1, "shift+tab": -1, "right": 1, "l": 1, "tab": 1}
-"""Maps each navigation key to the number of buttons by which the key moves the selection."""
-
-
-class ButtonRow(ClickableLine, can_focus=True):
-    """A row of buttons, with the first one selected initially. Arrow keys select, and Enter confirms."""
-
-    def __init__(self, buttons: Buttons, choose: Callable[[str], None]) -> None:
-        """Create the row of buttons. `choose` is called with the key of the button that the operator chooses."""
-        super().__init__()
-        self._buttons = buttons
-        self._keys = deque(buttons)  # the selected one first
-        self._choose = choose
-
-    def watch_has_focus(self, _has_focus: bool) -> None:
-        self._update_line()
-
-    def on_mount(self) -> None:
-        self._update_line()
-
-    def on_key(self, event: events.Key) -> None:
-        if event.key == "enter":
-            self._choose(self._keys[0])
-        elif event.key in self._keys:
-            self._choose(event.key)
-        elif event.key in _STEPS:
-            self._keys.rotate(-_STEPS[event.key])
-            self._update_line()
-        else:
-            return
-        event.stop()
-        event.prevent_default()
-
-    def action_choose(self, key: str) -> None:
-        """Handle a click on a button."""
-        self._choose(key)
-
-    def _update_line(self) -> None:
-        parts = []
-        for key, label in self._buttons.items():
-            text = StyledLine((key, "key"), f" {label}")
-            if key == self._keys[0] and self.has_focus:
-                line = StyledLine(("[", "accent"), text.styled("strong"), ("]", "accent"), "  ")
-            else:
-                line = StyledLine(" ", text, "   ")
-            parts.append((f"choose({key!r})", line))
-        self.show_parts(parts)
 
 
 # Lists
@@ -225,15 +151,6 @@ def filter_rows(rows: Sequence[Row], filter_text: str) -> list[Row]:
 class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     """A scrollable list of rows. The first column shows the cursor."""
 
-    DEFAULT_CSS = """
-    RowList {
-        width: 1fr;
-        height: 1fr;
-        overflow-x: hidden;
-        overflow-y: scroll;
-        scrollbar-size-vertical: 1;
-    }
-    """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("up,k", "move(-1)", show=False),
         Binding("down,j", "move(1)", show=False),
@@ -246,16 +163,25 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     class Moved(Message):
         """The message that is posted when the cursor moves to another item in the list."""
 
+    class Passed(Message):
+        """The message that is posted when a key moves beyond the first item (-1) or the last one (1)."""
+
+        def __init__(self, direction: int) -> None:
+            super().__init__()
+            self.direction = direction
+
     class Filtered(Message):
         """The message that is posted when the filter changes."""
 
     follows = False
     """True if the cursor stays on the last item while rows are added, as in a log."""
+    opens_on_double_click = False
+    """True if Enter only shows more about the selected item, so that a double click may do the same."""
     is_ranked = False
     """True if a cursor on the first item stays first when the order changes, so that the best item is in view."""
 
-    def __init__(self, *, focusable: bool = True) -> None:
-        super().__init__()
+    def __init__(self, *, focusable: bool = True, id: str | None = None) -> None:
+        super().__init__(id=id)
         self.can_focus = focusable
         self._all_rows: Sequence[Row] = ()
         self._items: Sequence[RowItem] = ()
@@ -355,6 +281,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self._move_cursor(self._cursor_index + offset)
         else:
             self.show_from(top + offset)
+            if top == 0 if offset < 0 else top >= self.max_scroll_y:
+                self.post_message(self.Passed(offset))
 
     def move_wrapping(self, offset: int) -> None:
         """Move the cursor by `offset` items, wrapping around at the ends."""
@@ -388,11 +316,14 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self._move_cursor(0 if direction < 0 else len(self._items) - 1)
         self.show_from(0 if direction < 0 else len(self.rows))
 
-    def on_click(self, event: events.Click) -> None:
+    async def on_click(self, event: events.Click) -> None:
+        """Select an item."""
         y = event.y + self.scroll_offset.y
         for index, item in enumerate(self._items):
             if item.start <= y < item.end:
                 self._move_cursor(index)
+                if event.chain == 2 and self.opens_on_double_click:
+                    await self.run_action("screen.click_key('enter')")
 
     def _move_cursor(self, index: int) -> None:
         if index != self._cursor_index:
@@ -427,12 +358,9 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             return style.to_strip(EMPTY_LINE, width)
         row = self.rows[number]
         unmarked = style.to_strip(row.line, width, first=BLANK)
-        if row.about is None or not self.can_focus or row.about != self.selected:
+        if row.about is None or not self.has_focus or row.about != self.selected:
             return unmarked
-        bar: Piece = ("▌", "accent") if self.has_focus else BLANK
-        unfocused = None if self.follows else style.palette.cursor_elsewhere
-        background = style.palette.cursor if self.has_focus else unfocused
-        marked = style.to_strip(row.line, width, first=bar, background=background)
+        marked = style.to_strip(row.line, width, first=("▌", "accent"), background=style.palette.cursor)
         if row.item_width is None:
             return marked
         end = 1 + row.item_width
@@ -469,11 +397,6 @@ def _field(value: str = "", hint: str = "") -> Input:
 class CommandInput(ConsolePart, Horizontal):
     """The input line for commands and filters. A filter applies while it is typed, and a command runs on Enter."""
 
-    DEFAULT_CSS = """
-    CommandInput { height: 1; display: none; }
-    CommandInput StatusLine { width: 2; }
-    CommandInput Input { border: none; height: 1; padding: 0; width: 1fr; background: $background; }
-    """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,ctrl+c", "close", show=False, priority=True),
         Binding("tab,shift+tab", "complete", show=False),
@@ -575,11 +498,6 @@ class _LinesInput(Input):
 class FormFields(ConsolePart, Vertical):
     """A label and an input for each field. Arrow keys and Tab move between fields and wrap around."""
 
-    DEFAULT_CSS = """
-    FormFields { height: auto; max-height: 10; overflow-y: auto; scrollbar-size-vertical: 1; }
-    FormFields Horizontal { height: 1; }
-    FormFields Input { border: none; height: 1; padding: 0; width: 1fr; background: $panel; margin: 0 1 0 0; }
-    """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("down,tab", "move(1)", show=False),
         Binding("up,shift+tab", "move(-1)", show=False),

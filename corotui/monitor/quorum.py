@@ -122,6 +122,16 @@ def critical_members(ring: Ring) -> list[str]:
     return [name for name in ring.members if not predict_quorum(rules, set(ring.members) - {name}).is_quorate]
 
 
+def tolerated_failures(rules: QuorumRules, members: Collection[str]) -> int:
+    """Return how many of the members may fail, whichever they are, without the others losing quorum."""
+    # The worst case begins with the nodes that have most votes, and among those with the tie breaker.
+    order = sorted(members, key=lambda name: (-rules.votes_of([name]), name != rules.tie_breaker_node))
+    failed = 0
+    while predict_quorum(rules, order[failed + 1 :]).is_quorate:
+        failed += 1
+    return failed
+
+
 def _device_votes(view: NodeView) -> int:
     if view.device is None:
         return 0

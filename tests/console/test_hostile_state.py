@@ -21,7 +21,8 @@ from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row
 from corotui.console.render.overview import render_nodes, render_problems, render_stability
 from corotui.console.render.ring import render_events, render_ring
-from corotui.console.style import DARK, StyleContext
+from corotui.console.style import StyleContext
+from corotui.console.themes import DARK
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.monitor.overview.model import make_overview
 from corotui.workflow.state import Step, WorkflowState

@@ -3,7 +3,8 @@
 from textual.geometry import Region
 
 from corotui.console.render.network import render_probe
-from corotui.console.style import DARK, StyleContext
+from corotui.console.style import StyleContext
+from corotui.console.themes import DARK
 from tests.support import console_states
 from tests.support.open_console import console
 from tests.support.simulated_probe import between, into, simulate

@@ -11,7 +11,8 @@ import pytest
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.console.render.ring import render_matrix, render_ring
-from corotui.console.style import DARK, StyleContext
+from corotui.console.style import StyleContext
+from corotui.console.themes import DARK
 from corotui.directory.directory import Directory
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event

@@ -16,6 +16,7 @@ from corotui.workflow.state import InstallFailure, NodeStatus, Progress, Progres
 from tests.support import console_states as states
 from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews
 from tests.support import incident_samples as samples
+from tests.support.ring_shapes import cut_off, make_ring, names, state_of
 from tests.support.states import NAMES, NOW, facts
 
 FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
@@ -181,6 +182,12 @@ PANES: tuple[Scene, ...] = (
     Scene("overview-ring", states.ring()),
     Scene("overview-ring-lost", states.ring(healthy=False)),
     Scene("overview-ring-stale", states.ring(age=42)),
+    Scene("overview-ring-split", state_of(make_ring(names(1, 2), names(3, 3), links=2))),
+    Scene("overview-ring-large-split", state_of(make_ring(names(1, 9), names(10, 16), links=2))),
+    Scene("overview-ring-link", state_of(make_ring(names(1, 16), links=2, down=cut_off(1, "node12", names(1, 16))))),
+    Scene("overview-ring-one-way", state_of(make_ring(names(1, 4), links=2, down={(0, "node1", "node3")}))),
+    Scene("overview-ring-device", state_of(make_ring(names(1, 1), names(2, 2), device_side=1))),
+    Scene("overview-ring-eight-links", state_of(make_ring(names(1, 31), dead=names(32, 32), links=8))),
     Scene("overview-normal", overviews.database()),
     Scene("overview-failover", overviews.failover()),
     Scene("overview-fencing", overviews.fencing()),

@@ -19,8 +19,9 @@ from corotui.console.keys import Keymap
 from corotui.console.main_screen import MainScreen
 from corotui.console.panes.base import StepPane
 from corotui.console.session import Session
-from corotui.console.style import PALETTES, StyleContext
+from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
+from corotui.console.themes import palette_named
 from corotui.workflow.state import WorkflowState
 from tests.support.console_scenes import Scene
 from tests.support.fake_workflow import FakeWorkflow
@@ -181,7 +182,7 @@ def make_app(
     """Return a console with its fake workflow and prompter. The clock is fixed at NOW."""
     workflow = FakeWorkflow(state)
     prompter = ConsolePrompter()
-    app = app_type(StyleContext(PALETTES[theme], lambda: NOW, keymap or Keymap(), ascii=ascii_only))
+    app = app_type(StyleContext(palette_named(theme), lambda: NOW, keymap or Keymap(), ascii=ascii_only))
     app.session = Session(app, workflow, prompter, screen_type, readonly=readonly)
     return app, workflow, prompter
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from html import escape
 from itertools import groupby
 
-from corotui.console.style import DARK
+from corotui.console.themes import DARK
 from tests.support.screen_emulator import Look
 
 HISTORY = 300.0  # seconds that the timeline of a picture shows

@@ -22,7 +22,7 @@ from corotui.cli.session import open_directory, open_workflow
 from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
-from corotui.console.render.layout import plain_text
+from corotui.console.render.layout import Row, plain_text
 from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
@@ -220,7 +220,7 @@ def _print_timeline(
     axis = make_axis(now, span, timeline_cells(out.context(now).width))
     past = replace(past, readings=stored_past(directory, axis.since, now, axis.step).readings)
     timeline = make_timeline(past, [node.name for node in directory.read_cluster().nodes], links, axis, now)
-    rows = [*render_timeline(timeline, _MAX_ROWS, now), render_legend(timeline)]
+    rows = [*render_timeline(timeline, _MAX_ROWS, now), Row(render_legend(timeline))]
     out.lines(lines_of(plain_text(rows)), [""])
 
 

@@ -7,10 +7,10 @@ from typing import ClassVar
 from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
-from textual.containers import Vertical
 from textual.screen import ModalScreen
 from textual.widget import Widget
 
+from corotui.console.controls import ButtonRow, Buttons, Panel
 from corotui.console.keys import display_key
 from corotui.console.render.layout import (
     RenderContext,
@@ -18,23 +18,20 @@ from corotui.console.render.layout import (
     StyledLine,
 )
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.widgets import ButtonRow, Buttons, RowList, StatusLine
+from corotui.console.widgets import RowList, StatusLine
 
 PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts input
 LINE_PAUSE = 3.0  # the pause after an unfinished line, so that the rest of a password is not sent on its own
 _INPUT_IGNORED = "Your input was ignored because this prompt had just opened."
-_FRAME_HEIGHT = 5  # lines reserved for the heading, gaps, buttons and part of the screen behind
+_FRAME_HEIGHT = 5  # lines of the border, the notice, the buttons, and the header behind the dialog
+_MAX_WIDTH = 100  # cells with the border, as in the stylesheet
+_FRAME_WIDTH = 4  # cells of the border, the cursor and the scrollbar
 
 
 class Dialog[T](ConsolePart, ModalScreen[T]):
     """A dialog with a body, fields and buttons. Subclasses define them and turn the chosen button into a result."""
 
-    DEFAULT_CSS = """
-    Dialog { align: left bottom; background: transparent; }
-    Dialog > Vertical { height: auto; max-height: 100%; padding: 0 0 1 0; background: $background; }
-    Dialog RowList { height: auto; }
-    """
-    AUTO_FOCUS = "ButtonRow"
+    AUTO_FOCUS = "Button"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,ctrl+c,ctrl+q", "decline", show=False, priority=True),
         Binding("up,k", "scroll_body(-1)", show=False),
@@ -55,8 +52,7 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
         """
         self._pause: asyncio.TimerHandle | None = None
         self._is_mid_line = False  # True if the ignored input did not end with Enter
-        self._sheet = Vertical()
-        self._heading_line = StatusLine()
+        self._sheet = Panel()
         self._notice = StatusLine()
         self.rows = RowList(focusable=False)
         """The widget that shows the dialog's body."""
@@ -93,7 +89,6 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
     def compose(self) -> ComposeResult:
         self._sheet.disabled = self.is_unexpected
         with self._sheet:
-            yield self._heading_line
             yield self.rows
             yield from self.fields()
             yield self._notice
@@ -146,11 +141,16 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
         fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
         return max(0, self.app.size.height - fields_height - _FRAME_HEIGHT)
 
+    @property
+    def body_context(self) -> RenderContext:
+        """The context for rows that span the dialog."""
+        width = min(self.app.size.width - 2, _MAX_WIDTH)
+        return self.style_context.render_context(max(8, width - _FRAME_WIDTH))
+
     def update_content(self) -> None:
         """Render the heading and body for the current screen size."""
-        width = self.app.size.width
-        self._heading_line.show(self.style_context.render_context(width).rule(self.heading))
-        rows = self.body(self.style_context.render_context(max(8, width - 3)))
+        self._sheet.show_title(StyledLine((self.heading, "key")))
+        rows = self.body(self.body_context)
         self.rows.styles.height = min(len(rows), self.max_body_height)
         self.rows.set_rows(rows)
 

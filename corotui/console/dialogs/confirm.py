@@ -6,6 +6,7 @@ from typing import ClassVar
 from textual.binding import Binding, BindingType
 from textual.widget import Widget
 
+from corotui.console.controls import Buttons
 from corotui.console.dialogs.base import Dialog, Sheet
 from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import (
@@ -13,7 +14,7 @@ from corotui.console.render.layout import (
     Row,
     StyledLine,
 )
-from corotui.console.widgets import Buttons, FormFields
+from corotui.console.widgets import FormFields
 from corotui.engine.approve.plan_text import PlanText
 
 

@@ -85,9 +85,6 @@ class SecretDialog(Dialog[SharedPassword | None]):
     The result holds the secret and the nodes that may receive it, or is None if the operator declined.
     """
 
-    DEFAULT_CSS = """
-    SecretDialog Input { border: none; height: 1; margin: 1 0 0 1; padding: 0; background: $panel; }
-    """
     AUTO_FOCUS = "Input"
     BINDINGS: ClassVar[list[BindingType]] = [Binding(_ONLY_KEY, "only_first", show=False)]
 

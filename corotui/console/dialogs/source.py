@@ -79,7 +79,7 @@ class ReleaseList(Dialog[str]):
 
     def update_content(self) -> None:
         super().update_content()
-        context = self.style_context.render_context(max(8, self.app.size.width - 3))
+        context = self.body_context
         release = self._releases[str(self.rows.selected)]
         rows = [Row(context.rule(release.label))]
         if series := read_manifest().series_of(release):

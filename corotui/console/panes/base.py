@@ -8,15 +8,17 @@ from typing import ClassVar
 from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 from textual.geometry import Size
+from textual.widget import Widget
 
 from corotui.cluster.finding import RUNNING_CLUSTER, SETUP_OBSTACLES, Finding
 from corotui.cluster.phrasing import format_clock, format_count, format_wait
 from corotui.console import changes
+from corotui.console.controls import BORDERS, Panel
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.navigation import SETUP_STEPS
 from corotui.console.render.findings import alike_findings, find_selected
-from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
+from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
@@ -36,12 +38,7 @@ def why_not_interrupted(state: WorkflowState) -> str:
 
 
 class StepPane(ConsolePart, Vertical):
-    """Shows the title and rows of a step. Subclasses render the rows and define the keys."""
-
-    DEFAULT_CSS = """
-    StepPane { height: 1fr; }
-    StepPane > Horizontal { height: 1fr; }
-    """
+    """Shows the rows of a step in a titled panel. Subclasses render the rows and define the keys."""
 
     step: ClassVar[Step]
     heading: ClassVar[str] = ""
@@ -59,24 +56,45 @@ class StepPane(ConsolePart, Vertical):
         super().__init__()
         self.console = console
         self.workflow = console.workflow
-        self.title_line = StatusLine()
-        """The widget that shows the pane's title, followed by a blank line."""
-        self.title_line.styles.height = 2
         self.action_line = StatusLine()
-        """In a setup step, the line below the title that says what Enter does."""
+        """In a setup step, the first line, which says what Enter does."""
         self.action_line.display = self.step in SETUP_STEPS
-        if self.action_line.display:
-            self.title_line.styles.height = 1
-            self.action_line.styles.height = 2
+        self.action_line.styles.height = 2
         self.row_list = RowList()
-        """The list of rows under the title."""
+        """The pane's main list."""
+        self.panel = Panel()
+        """The panel around that list, whose title also shows a running operation."""
         self._details = RowList(focusable=False)
+        self._details_panel = Panel(self._details)
+        self._details_panel.display = False
         self._last_size = Size()
 
     def compose(self) -> ComposeResult:
-        yield self.title_line
-        yield self.action_line
-        yield Horizontal(self.row_list, self._details)
+        with Horizontal():
+            with self.panel:
+                yield from self.panel_parts()
+            yield self._details_panel
+
+    def panel_parts(self) -> Sequence[Widget]:
+        """Return the widgets in the main panel, from top to bottom."""
+        return self.action_line, self.row_list
+
+    @property
+    def focus_order(self) -> Sequence[Widget]:
+        """The widgets that Tab visits."""
+        return (self.row_list,)
+
+    def take_focus(self) -> None:
+        self.row_list.focus()
+
+    def select(self, about: object) -> None:
+        """Move the cursor to the item that represents an object, if the pane has one."""
+        self.row_list.select(about)
+
+    @property
+    def top_rows(self) -> Sequence[Row]:
+        """The rows that the operator sees first."""
+        return self.row_list.rows[: self.inner_size.height]
 
     @property
     def state(self) -> WorkflowState:
@@ -145,6 +163,17 @@ class StepPane(ConsolePart, Vertical):
         return self._last_size
 
     @property
+    def inner_size(self) -> Size:
+        """The size inside the border of the main panel."""
+        width, height = self.last_size
+        return Size(max(0, (width // 2 if self.is_split else width) - BORDERS), max(0, height - BORDERS))
+
+    def context_for(self, panel_width: int) -> RenderContext:
+        """Return the context for the rows of a list in a panel. The cursor and the scrollbar take a cell each."""
+        context = self.style_context.render_context(panel_width - BORDERS - 2)
+        return replace(context, shows_commands=self.shows_commands)
+
+    @property
     def is_split(self) -> bool:
         """True if the pane shows the details of the selected item beside the rows."""
         return self.has_details and self.last_size.width >= WIDE
@@ -159,26 +188,21 @@ class StepPane(ConsolePart, Vertical):
     def update_content(self) -> None:
         """Render the pane's title and rows for the current workflow state and pane size."""
         if self.display and self.last_size:  # the size is unknown before the first layout
-            width = self.last_size.width
-            is_split = self.is_split
-            context = self.style_context.render_context(width - 2)  # without cursor and scrollbar
-            context = replace(context, shows_commands=self.shows_commands)
-            self.title_line.show(StyledLine(" ", self._render_title(self.state, context)))
+            context = self.context_for(self.inner_size.width + BORDERS)
+            self.panel.show_title(self.render_title(self.title(), context))
             self.action_line.show(self._render_action(context))
-            self._details.display = is_split
-            half = replace(context, width=width // 2 - 2)
-            self.row_list.set_rows(self.render_rows(self.state, half if is_split else context))
-            if is_split:
-                details = self.render_details(self.state, half)[: self.last_size.height]
-                self._details.set_rows([Row(row.line) for row in details])
+            self.row_list.set_rows(self.render_rows(self.state, context))
+            self._details_panel.display = self.is_split
+            if self.is_split:
+                self._details_panel.show_title(self.details_title())
+                self._details.set_rows([Row(row.line) for row in self.render_details(self.state, context)])
 
-    def _render_title(self, state: WorkflowState, context: RenderContext) -> StyledLine:
-        """Return the pane's title line.
+    def details_title(self) -> str:
+        return "Details"
 
-        The title is followed by the running operation with its elapsed time and timeout, or by the pane's summary if no
-        operation is running.
-        """
-        title = self.title()
+    def render_title(self, title: str, context: RenderContext, tone: StyleName = "") -> StyledLine:
+        """Return a title with the running operation, its elapsed time and its timeout, or else with the summary."""
+        state = self.state
         if self.app.size.width < _NARROW_WIDTH and not self.needs_full_width:
             title = f"{SETUP_STEPS.index(self.step) + 1}/{len(state.setup_steps)} {title}"
         data_time = self.data_time(state)
@@ -189,8 +213,7 @@ class StepPane(ConsolePart, Vertical):
             limits = progress.limits if progress is not None and progress.running and len(progress.steps) == 1 else {}
             wait = format_wait(state.busy_since, next(iter(limits.values()), None), context.now)
             right = StyledLine(mark("busy"), state.busy, (f"  {wait}" if wait else "", "context"))
-        room = context.width - len(title) - 2
-        return spread(StyledLine((title, "strong")), right.truncate(max(0, room)), context.width)
+        return StyledLine((title, tone or "strong"), "  " if right.width else "", right).truncate(context.width - 2)
 
     def _render_action(self, context: RenderContext) -> StyledLine:
         """Return the line with the main action. It is empty while Enter would do nothing."""

@@ -12,7 +12,7 @@ from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import RenderContext, Row, mark
+from corotui.console.render.layout import mark
 from corotui.engine.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
 from corotui.workflow.state import Step, WorkflowState
 
@@ -51,16 +51,6 @@ class ClusterPane(StepPane):
             service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
             service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
         )
-
-    def render_operation_note(self, state: WorkflowState, context: RenderContext) -> list[Row]:
-        """Return a note about the running operation, or no rows if there is none."""
-        progress = state.progress
-        if progress is None or not progress.running:
-            return []
-        operation = "An operation is in progress."
-        if not progress.in_this_process:
-            operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
-        return context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
 
     def _change_device(self) -> None:
         """Plan the removal of the quorum device if there is one. Otherwise prompt for the qnetd host to add."""

@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 
 from textual import events
-from textual.app import ComposeResult
 from textual.containers import Container, Horizontal, Vertical
+from textual.widget import Widget
 from textual.widgets import Input
 
 from corotui.changes.config.plan.report import diff
@@ -106,16 +106,6 @@ def render_differences(
 class ConfigurationPane(StepPane):
     """Shows the editor. The effective settings and diagnostics are beside it, or above and below it."""
 
-    DEFAULT_CSS = """
-    ConfigurationPane Editor { width: 1fr; height: 1fr; }
-    ConfigurationPane #notes { height: auto; }
-    ConfigurationPane .wide { layout: horizontal; }
-    ConfigurationPane .wide #notes { width: 40%; height: 1fr; }
-    ConfigurationPane > #search { height: 1; display: none; }
-    ConfigurationPane #search StatusLine { width: 9; }
-    ConfigurationPane #search Input { width: 1fr; background: $panel; }
-    """
-
     step = Step.CONFIGURATION
 
     def __init__(self, console: Session) -> None:
@@ -137,12 +127,8 @@ class ConfigurationPane(StepPane):
         self._is_in_external_editor = False
         self.row_list.is_ranked = True
 
-    def compose(self) -> ComposeResult:
-        yield self.title_line
-        yield self.action_line
-        yield self._brief_effects
-        yield self._body
-        yield self._search_line
+    def panel_parts(self) -> Sequence[Widget]:
+        return self.action_line, self._brief_effects, self._body, self._search_line
 
     def on_mount(self) -> None:
         self._load_file()
@@ -188,11 +174,11 @@ class ConfigurationPane(StepPane):
 
     @property
     def _is_wide(self) -> bool:
-        return self.last_size.width >= _TWO_COLUMNS
+        return self.inner_size.width >= _TWO_COLUMNS
 
     @property
     def _notes_width(self) -> int:
-        width = self.last_size.width
+        width = self.inner_size.width
         return width * 2 // 5 if self._is_wide else width
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
@@ -220,7 +206,7 @@ class ConfigurationPane(StepPane):
         if self._is_wide:
             others = [render_diagnostic(other, "", context) for other in self.conf.diagnostics if other is not current]
             rows = sections(problem, about, *others)
-        elif len(problem + about) <= self.last_size.height // 3:
+        elif len(problem + about) <= self.inner_size.height // 3:
             rows = problem + about
         else:
             rows = problem or about
@@ -246,7 +232,7 @@ class ConfigurationPane(StepPane):
 
     def _show_effects(self) -> int:
         """Show the effective settings, and return the lines that they take from the text."""
-        width = self.last_size.width
+        width = self.inner_size.width
         beside: list[Row] = []
         above: list[Row] = []
         effects = compute_effects(self.conf.document, release=self.conf.release) if self.conf.data.strip() else None
@@ -266,10 +252,10 @@ class ConfigurationPane(StepPane):
         if self._is_wide:
             self.row_list.styles.height = "1fr"
             return
-        height = self.last_size.height
+        height = self.inner_size.height
         shown = whole_items(self.row_list.rows, self.selected, height // 3)
         wanted = max(len(shown), _MIN_NOTES if self.editor.has_focus else 1)
-        self.row_list.styles.height = max(1, min(wanted, height - taken - _MIN_TEXT - 2))  # 2: the title and the rule
+        self.row_list.styles.height = max(1, min(wanted, height - taken - _MIN_TEXT - 1))  # 1: the rule
         if shown != self._shown_rows:
             self._shown_rows = shown
             self.call_after_refresh(self.row_list.show_from, shown.start)

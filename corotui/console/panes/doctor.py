@@ -206,6 +206,9 @@ class DoctorPane(QueryPane):
         )
         return [*self._render_age(context), *rows]
 
+    def details_title(self) -> str:
+        return "Passed checks" if find_selected(self.state.doctor or (), self.selected) is None else "Evidence"
+
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """Return all evidence for the selected cause, or else the checks that have passed."""
         cause = find_selected(state.doctor or (), self.selected)

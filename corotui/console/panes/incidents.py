@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from textual.app import ComposeResult
+from textual.widget import Widget
 
 from corotui.cluster.phrasing import format_datetime
 from corotui.console.dialogs.base import Sheet
@@ -55,13 +55,11 @@ class IncidentsPane(QueryPane):
         self._opened_from: ExtraPane | None = None
         self._answer: tuple[IncidentReport, Selection] | None = None
         self._page: tuple[Incident, tuple[int, str], list[Row]] | None = None
-        # The line below the title repeats the node names once they have scrolled out of view.
-        self.title_line.styles.height = 1
+        # The first line repeats the node names once they have scrolled out of view.
         self._column_names = StatusLine()
 
-    def compose(self) -> ComposeResult:
-        title, *rest = super().compose()
-        yield from (title, self._column_names, *rest)
+    def panel_parts(self) -> Sequence[Widget]:
+        return self._column_names, self.row_list
 
     def on_mount(self) -> None:
         self.watch(self.row_list, "scroll_y", self._show_column_names)
@@ -155,7 +153,7 @@ class IncidentsPane(QueryPane):
         top = int(self.row_list.scroll_y)
         is_in_timeline = top < len(rows) and isinstance(rows[top].about, TimelineEntry)
         if self.incident is not None and is_in_timeline:
-            self._column_names.show(StyledLine(" ", timeline_heading(self.incident, self.last_size.width - 2)))
+            self._column_names.show(StyledLine(" ", timeline_heading(self.incident, self.inner_size.width - 2)))
         else:
             self._column_names.show(StyledLine())
 

@@ -1,188 +1,260 @@
-"""The Overview screen: the worst problems, the nodes, the services by node, and the latest events."""
+"""The Overview screen: a dashboard with the problem, the ring, the services, the timeline and the events."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from textual import events
 from textual.app import ComposeResult
 from textual.containers import Horizontal
+from textual.widget import Widget
 
 from corotui.cluster.finding import Finding, Remedy
-from corotui.cluster.gaps import QueryGap, describe_gaps
+from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.actions import action_keys
+from corotui.console.controls import BORDERS, Panel
 from corotui.console.failover import failover_key
 from corotui.console.first_service import next_step_key, start_due_check, trial_keys
-from corotui.console.keys import KeyBinding, KeyScope, do_nothing
-from corotui.console.looking import focus_of_row, looking_keys, shell_key
-from corotui.console.new_line_watch import NewLineWatch
+from corotui.console.keymap.actions import key_table
+from corotui.console.keys import KeyBinding, KeyScope, do_nothing, with_own_keys
+from corotui.console.looking import focus_of_row, looking_keys
+from corotui.console.overview.card import Card
+from corotui.console.overview.ring import RingPanel
+from corotui.console.overview.services import ServicesPanel
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
-from corotui.console.render.first_service import render_first_service
-from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_folded_grid
+from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
+from corotui.console.render.grid import FENCE_DEVICES, GridItem
 from corotui.console.render.header import diagnosed_troubles, is_planned_work
-from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContext, Row, StyledLine, mark, sections
-from corotui.console.render.overview import (
-    HEALTHY_NODES,
-    render_condition,
-    render_diagnosis,
-    render_earlier_diagnosis,
-    render_nodes,
-    render_problems,
-    stale_services_time,
-)
-from corotui.console.render.reboot import is_explained, planned_condition, render_interruption, render_reboot
-from corotui.console.render.ring import as_planned, render_events, render_quorum_services
+from corotui.console.render.layout import WIDE, Row, StyledLine
+from corotui.console.render.ring import LinkItem, render_events
 from corotui.console.service_check import check_key
-from corotui.console.session import Session
+from corotui.console.session import UNSAVED_REASON, Session
+from corotui.console.timeline_panel import TimelinePanel
 from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthKind
-from corotui.monitor.links import is_losing_a_member
-from corotui.monitor.model import Ring
-from corotui.monitor.overview.grid import GridRow
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.model import Overview, Trouble
-from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.services import ServiceState
-from corotui.workflow.first_service import ServiceStage, service_stage
-from corotui.workflow.state import RebootStatus, WorkflowState
-lazy from corotui.console.timeline_view import TimelineView
+from corotui.workflow.state import WorkflowState
+lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
 
-_MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
-_MIN_EVENTS_HEIGHT = 4  # lines, including the rule
-_MIN_HEIGHT = 12  # lines of the pane below which the events are hidden
-_TALL_OUTPUT_LINES = 5  # lines of a failed command that a tall pane shows
-_MIN_TIMELINE = 6  # lines
-_MIN_TROUBLED_TIMELINE = 4  # the axis, two lanes and the legend
-_MAX_TIMELINE = 18
-_TALL = 30  # lines of the pane from which it shows more problems, and a wide pane also shows the details
+_MIN_BESIDE = 52  # cells that a wide screen keeps for the panel beside the ring
+_MIN_DETAILS = 8  # lines from which the details are shown beside the events
 
 
 class OverviewPane(ClusterPane):
-    """Shows the cluster at a glance. The latest events, and on a large screen the details, stay in view below."""
-
-    DEFAULT_CSS = "OverviewPane > #below RowList { scrollbar-size-vertical: 0; }"
+    """Shows the cluster at a glance. The cursor is in the ring, the services or the events."""
 
     heading = "Overview"
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self.title_line.styles.height = 1
-        self._toggled: set[object] = set()
-        """The services, and the groups of healthy nodes and fence devices, whose folding the operator has changed."""
-        self._grid: tuple[object, list[Row]] = (None, [])
-        """The rows of the grid, with everything that they were rendered from."""
-        self._timeline: TimelineView | None = None
-        self._new_lines = NewLineWatch(console, 1, only_recent=True)
-        self._down: set[str] = set()
-        self._has_new_outage = False
-        self._has_causes = False
-        self._has_problems = False
-        self._has_timeline = False
-        self._above = Horizontal(self.row_list)
-        self._events = RowList(focusable=False)
-        self._preview = RowList(focusable=False)
-        self._below = Horizontal(self._events, self._preview, id="below")
+        self.card = Card(console, self._press_button)
+        self.ring = RingPanel()
+        self._services = ServicesPanel(self.row_list)
+        self._timeline = TimelinePanel(console, console.show_ring)
+        self.events = RowList()
+        self._events_panel = Panel(self.events)
+        self._beside_ring = Panel(RowList(focusable=False))
+        self._beside_events = Panel(RowList(focusable=False))
+        self._middle = Horizontal(self.ring, self._services, self._beside_ring)
+        self._bottom = Horizontal(self._events_panel, self._beside_events)
+        self._active: Widget = self.ring.picture
+        """The widget that has the cursor, also while the log or a dialog has the focus."""
+        self._event_inputs: object = None
+        self._ring_width = 0
+        for widget in (self._services, self._beside_ring, self._bottom):
+            widget.display = False
+        self.row_list.opens_on_double_click = True
+        self.events.opens_on_double_click = True
+        self.events.is_ranked = True
 
     def compose(self) -> ComposeResult:
-        yield from (self.title_line, self._above, self._below)
+        yield from (self.card, self._middle, self._timeline, self._bottom)
+
+    # The cursor
+
+    @property
+    def focus_order(self) -> Sequence[Widget]:
+        lists = [self.row_list] if self._services.display else []
+        if self._bottom.display and self.events.selected is not None:
+            lists.append(self.events)
+        return self.ring.picture, *lists
+
+    def take_focus(self) -> None:
+        self._active.focus()
+
+    def _move_focus(self, widget: Widget) -> None:
+        self._active = widget
+        self.screen.set_focus(widget, scroll_visible=False)
+
+    @property
+    def selected(self) -> object:
+        active = self._active
+        return active.selected if isinstance(active, RowList) else self.ring.picture.selected
+
+    def select(self, about: object) -> None:
+        if self.ring.picture.has(about):
+            self.ring.picture.select(about)
+            self._move_focus(self.ring.picture)
+        elif self._services.display:
+            self.row_list.select(about)
+            self._move_focus(self.row_list)
+
+    def on_descendant_focus(self, event: events.DescendantFocus) -> None:
+        if event.widget in self.focus_order and event.widget.has_focus:
+            self._active = event.widget
+
+    def on_ring_picture_passed(self) -> None:
+        self._pass_focus(1)
+
+    def on_row_list_passed(self, event: RowList.Passed) -> None:
+        self._pass_focus(event.direction)
+
+    def _pass_focus(self, direction: int) -> None:
+        """The arrow keys continue in the next panel, as if all were one list."""
+        order = self.focus_order
+        place = order.index(self._active) + direction if self._active in order else 0
+        if 0 <= place < len(order):
+            self._move_focus(order[place])
+
+    def on_row_list_moved(self) -> None:
+        self._show_selection()
+
+    def on_ring_picture_moved(self) -> None:
+        self._show_selection()
+
+    def on_row_list_filtered(self) -> None:
+        """The filter is for the services. The name of a node selects that node."""
+        self.update_content()
+        if self.ring.picture.has(self.row_list.filter_text):
+            self.ring.picture.select(self.row_list.filter_text)
 
     # Rendering
 
-    def title(self) -> str:
-        reboot = self.state.reboot
-        return "" if reboot is None else reboot.title  # the navigation line names the screen
-
     def summary(self, state: WorkflowState) -> str:
-        filter_text = self.row_list.filter_text
-        if filter_text:
-            return f"filter: {filter_text}"
         progress = state.progress
         if state.running_reboot is None or progress is None or progress.in_this_process:
             return ""
         return f"run by {progress.operator or 'another corotui'}"
 
     @property
-    def _is_tall(self) -> bool:
-        return self.last_size.height >= _TALL
+    def top_rows(self) -> Sequence[Row]:
+        return self.card.rows.rows if self.card.display else ()
 
-    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+    def text_to_copy(self) -> tuple[str, str]:
+        if self._active is self.row_list:
+            return super().text_to_copy()
+        if isinstance(self.selected, RingEvent):
+            return f"{format_clock(self.selected.at)} {self.selected.text}", "the event"
+        lines = [*(row.line for row in self.top_rows), *self.ring.picture.picture.lines]
+        return "\n".join(line.plain.rstrip() for line in lines), "the ring"
+
+    def update_content(self) -> None:
+        if not (self.display and self.last_size):
+            return
+        state = self.state
         ring = state.ring
         overview = self.console.overview
         if ring is None or overview is None:
-            return context.text("Querying the nodes." if state.nodes else "Press 6 to add nodes.")
-        overview = _with_diagnosed_outages(overview, diagnosed_troubles(state, ring))
-        reboot = state.reboot
-        if reboot is not None:
-            ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
-        most = 6 if self._is_tall else 2
-        causes = self._render_causes(ring, context, most)
-        self._has_causes = bool(causes)
-        self._has_problems = bool(causes or overview.troubles)
-        start_due_check(self.console, context.now)
-        first_service = render_first_service(state, context, is_readonly=self.console.readonly)
-        if not causes and service_stage(state, context.now) in (ServiceStage.NO_FENCING, ServiceStage.NO_ADDRESS):
-            causes, first_service = first_service, []
-        problems = sections(
-            render_problems(ring, overview, context, most, causes, is_busy=bool(state.busy)), first_service
-        )
-        problems += context.note(*describe_gaps(_current_gaps(state, ring))[:most])
-        if any(trouble.kind is HealthKind.COROSYNC_STOPPED for trouble in overview.troubles):
-            problems += context.note(f"Press {context.key('t')} to start corosync, or 6 to set up the cluster.")
-        is_open = HEALTHY_NODES in self._toggled or bool(self.row_list.filter_text)
-        nodes = render_nodes(ring, overview.nodes, context, is_open=is_open, condition=self._render_condition)
-        services = self._render_services(ring, self._without_explained_failures(overview), context)
-        note = [] if state.running_reboot else self.render_operation_note(state, context)
-        is_cramped = self._timeline_room(len(sections([*note, *problems], nodes, services))) < _MIN_TROUBLED_TIMELINE
-        if is_cramped and self._has_causes and not is_open and all(node.is_healthy for node in overview.nodes):
-            nodes = render_nodes(ring, overview.nodes, context, is_open=False, is_cramped=True)
-        down = {row.name for row in overview.rows if row.state is ServiceState.DOWN and row.needs_attention}
-        rows = sections([*note, *problems], nodes, services)
-        if down and len(rows) > self.last_size.height - 1:
-            rows = sections([*note, *problems], services, nodes)  # the grid begins with what is down
-        self._has_new_outage = not down <= self._down
-        self._down = down
-        if is_planned_work(state, overview.troubles):
-            rows = [LazyRow(partial(_planned, row), row.about) for row in rows]
-        timeline = self._render_timeline(ring, len(rows), context) if reboot is None else []
-        self._has_timeline = bool(timeline)
-        if reboot is None:
-            return sections(rows, timeline)
-        return [*self._render_reboot(reboot, context), *([] if note or problems else [BLANK_ROW]), *rows]
+            waiting = "Querying the nodes." if state.nodes else "Press 6 to add nodes."
+            self.ring.show_title(self.render_title(waiting, self.context_for(self.last_size.width)))
+            return
+        start_due_check(self.console, self.style_context.now())
+        self._arrange(ring, _with_diagnosed_outages(overview, diagnosed_troubles(state, ring)))
+        if self._active not in self.focus_order:  # its panel has gone
+            had_focus = self.screen.focused in (None, self._active)
+            self._active = self.ring.picture
+            if had_focus:
+                self._move_focus(self.ring.picture)
+        self._show_selection()
 
-    def _render_causes(self, ring: Ring, context: RenderContext, most: int) -> list[Row]:
-        """Return what the doctor has found."""
-        diagnosis = self.state.diagnosis
-        if diagnosis is None or self.state.has_planned_symptoms or is_losing_a_member(ring):
-            return []
-        is_busy = bool(self.state.busy)
-        if self.state.current_diagnosis is None:
-            return render_earlier_diagnosis(diagnosis, ring, context, most, is_busy=is_busy)
-        offers_fix = self._step is not None and not self.console.readonly
-        watch = self._new_lines
-        watch.update(diagnosis if diagnosis.problems else None, context.now)
-        quote = None
-        count = 0
-        if watch.excerpt is not None and not watch.excerpt.focus.is_narrow:  # the lines are about the problem
-            quote = watch.lines[0].line if watch.lines else None
-            count = len(watch.excerpt.lines)
-        return render_diagnosis(
-            diagnosis, context, most, offers_fix=offers_fix, is_busy=is_busy, new_line=quote, new_count=count
-        )
+    def _arrange(self, ring: Ring, overview: Overview) -> None:
+        """Give each panel its contents and its size."""
+        width, height = self.last_size
+        context = self.context_for(width)
+        is_planned = is_planned_work(self.state, overview.troubles)
+        self.ring.read(ring, overview, self.state.reboot, context.now, is_planned=is_planned)
+        is_wide = width >= WIDE
+        ring_width = max(width * 2 // 5, self.ring.natural_width(width - _MIN_BESIDE)) if is_wide else width
+        self.card.read(ring, overview, context, height // 2, is_planned=is_planned)
+        beside = self.context_for(width - ring_width if is_wide else width)
+        self._services.read(ring, overview, beside, explained=self._explained_resource, is_planned=is_planned)
+        has_timeline = ring.stability is not None and bool(ring.stability.observed) and self.state.reboot is None
+        wishes = Wishes(*self.ring.heights(ring_width), len(self.row_list.rows), has_timeline)
+        height -= self.card.show_contents(self._card_keys(), context, card_room(height, wishes, is_wide=is_wide))
+        if self.card.display:
+            self.card.show_title(self.render_title(self.card.heading, context, self.card.tone), tone=self.card.tone)
+        shares = share_lines(height, wishes, is_wide=is_wide)
+        self._middle.set_class(not is_wide, "stacked")
+        self._middle.styles.height = shares.ring if is_wide else shares.ring + shares.services
+        self.ring.styles.width = self._ring_width = ring_width
+        self.ring.set_height(shares.ring)
+        self.ring.picture.fit(ring_width - BORDERS, shares.ring - BORDERS)
+        self._services.set_height(shares.services)
+        self._beside_ring.display = is_wide and not shares.services
+        self._arrange_past(ring, shares, has_timeline=has_timeline)
 
-    def _without_explained_failures(self, overview: Overview) -> Overview:
-        """Leave out the failed actions of the service whose cause stands above. Its details have them."""
+    @property
+    def _explained_resource(self) -> str | None:
         diagnosis = self.state.current_diagnosis
-        if diagnosis is None or not self._has_causes or not diagnosis.problems:
-            return overview
-        place = diagnosis.problems[0].place
-        rows = []
-        for row in overview.rows:
-            others = tuple(failure for failure in row.failures if failure.resource != place)
-            rows.append(replace(row, failures=others))
-        return replace(overview, rows=tuple(rows))
+        if diagnosis is None or not self.card.has_causes or not diagnosis.problems:
+            return None
+        return diagnosis.problems[0].place
+
+    def _arrange_past(self, ring: Ring, shares: Shares, *, has_timeline: bool) -> None:
+        """Without room for both, the latest event is the last row of the timeline."""
+        width = self.last_size.width
+        context = self.context_for(width)
+        recent = recent_events(self.state.ring_events, ring.stability)
+        if self.card.has_causes:
+            recent = [event for event in recent if event.kind is not EventKind.DIAGNOSED]
+        left = shares.past
+        room = shares.timeline_room if has_timeline else 0
+        self._timeline.display = room > 0
+        if room:
+            is_alone = left - room <= 2 * BORDERS and room > 3
+            latest = [Row(row.line) for row in render_events(recent[-1:], context)[:1]] if is_alone and recent else []
+            left -= self._timeline.show_lanes(ring, context, room, latest)
+        self._bottom.display = left > BORDERS
+        has_details = width >= WIDE and left >= _MIN_DETAILS and not self._beside_ring.display
+        self._beside_events.display = has_details
+        self._events_panel.show_title("Events")
+        inputs = (recent, width // 2 if has_details else width)
+        if self._bottom.display and inputs != self._event_inputs:
+            self._event_inputs = inputs
+            self.events.set_rows(render_events(recent, self.context_for(inputs[1])))
+
+    def _show_selection(self) -> None:
+        """Show what depends on the cursor."""
+        width = self.last_size.width
+        if not (self.display and width and self.state.ring):
+            return
+        context = self.context_for(width)
+        title = StyledLine(("Ring", "strong")) if self.card.display else self.render_title("Ring", context)
+        self.ring.show_title(title, self.ring.render_selection())
+        self.card.show_buttons(self._card_keys(), context)
+        if self._beside_ring.display:
+            self._show_details(self._beside_ring, width - self._ring_width)
+        elif self._beside_events.display and self._bottom.display:
+            self._show_details(self._beside_events, width // 2)
+
+    def _show_details(self, panel: Panel, width: int) -> None:
+        context = self.context_for(width)
+        selected = self.selected
+        if isinstance(selected, RingEvent):
+            rows = context.text(selected.text, style="strong") + context.text(selected.detail)
+        else:
+            rows = render_subject(self.console, selected, None, context, is_preview=True)
+        panel.show_title("Details")
+        panel.query_one(RowList).set_rows([Row(row.line) for row in rows])
+
+    # The card's buttons
 
     @property
     def _step(self) -> Finding | None:
@@ -192,100 +264,57 @@ class OverviewPane(ClusterPane):
             return None
         return diagnosis.guidance.finding
 
-    def _timeline_room(self, used: int) -> int:
-        height = self.last_size.height
-        return min(_MAX_TIMELINE, height - (height // 3 if self._is_tall else 0) - used - 2)
+    def _card_keys(self) -> list[KeyBinding]:
+        """Return the keys that the card shows as buttons, the main one first."""
+        keymap = self.style_context.keymap
+        table = key_table(self.step)
+        screens = with_own_keys(self._screen_keys(), keymap.global_keys.get(table, {}))
+        own = [] if self.card.has_problem else [next_step_key(self.console, self.style_context.now())]
+        first = with_own_keys([key for key in own if key is not None], keymap.screen_keys.get(table, {}))
+        last: Sequence[KeyBinding] = ()
+        if self.card.has_problem and self.state.reboot is None:
+            fix, logs, shell = with_own_keys(
+                [self._fix_key(), *self._looking_keys()], keymap.screen_keys.get(table, {})
+            )
+            first = (replace(fix, label="fix…"),)
+            last = (logs, shell)
+            if count := self.card.new_line_count:
+                first = (*first, replace(logs, label=format_count(count, "new log line")))
+                last = (shell,)
+        return [key for key in (*first, *screens, *last) if key.disabled_reason in ("", UNSAVED_REASON)]
 
-    def _render_timeline(self, ring: Ring, used: int, context: RenderContext) -> list[Row]:
-        """Return the timeline, in which lanes share a row if need be. A low pane leaves out the events for that."""
-        room = self._timeline_room(used)
-        least = _MIN_TROUBLED_TIMELINE if self._has_causes else _MIN_TIMELINE
-        if ring.stability is None or not ring.stability.observed or room < least:
+    def _screen_keys(self) -> list[KeyBinding]:
+        """Return the keys of the screens that say more about the card's subject."""
+        state = self.state
+        if state.reboot is not None or state.has_planned_symptoms:
             return []
-        if self._timeline is None:
-            self._timeline = TimelineView(self.console)
-        wanted = room if self._is_tall else min(room, max(_MIN_TIMELINE, room - _MIN_EVENTS_HEIGHT))
-        rows = self._timeline.render(ring, context, wanted, limit=room)
-        return rows if len(rows) <= room else []
+        if self.card.has_past:
+            doctor = [KeyBinding("3", "find the cause", do_nothing)] if self.card.tone else []
+            return [*doctor, KeyBinding("4", "what happened", do_nothing)]
+        if not self.card.has_problem:
+            return []
+        diagnosis = state.current_diagnosis
+        if diagnosis is None or not self.card.has_causes:
+            return [KeyBinding("3", "find the cause", do_nothing)]
+        has_manual_step = diagnosis.guidance.finding is not None and self._step is None
+        return [KeyBinding("3", "instructions" if has_manual_step else "evidence", do_nothing)]
 
-    def _render_reboot(self, reboot: RebootStatus, context: RenderContext) -> list[Row]:
-        rows = render_reboot(reboot, context)
-        if not reboot.is_running:
-            return rows + render_interruption(reboot, context, _TALL_OUTPUT_LINES if self._is_tall else 0)
-        if self.console.stoppable and self.workflow.stop_requested():
-            rows += context.text("The reboot stops after the current node.", style="needs", first=mark("needs"))
-        return rows
-
-    def _render_condition(self, node: OverviewNode) -> StyledLine:
-        reboot = self.state.reboot
-        planned = "" if reboot is None else planned_condition(node.name, node.condition, reboot)
-        return StyledLine(mark("busy"), planned) if planned else render_condition(node)
-
-    def _render_services(self, ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
-        """Return the grid, or the quorum device and /etc/pve of a cluster without services."""
-        if not overview.rows:
-            return render_quorum_services(ring, context)
-        is_stale = stale_services_time(ring, context.now) is not None
-        inputs = (overview, context.width, frozenset(self._toggled), bool(self.row_list.filter_text), is_stale)
-        if inputs != self._grid[0]:
-            is_small = sum(1 + len(row.parts) for row in overview.rows) <= _MAX_UNFOLDED_ROWS
-            is_open = partial(self._is_open, is_small=is_small)
-            lists_devices = FENCE_DEVICES in self._toggled or bool(self.row_list.filter_text)
-            rows = render_folded_grid(overview, context, is_open, lists_devices=lists_devices)
-            if is_stale:
-                rows = [LazyRow(partial(_dimmed, row), row.about) for row in rows]
-            self._grid = (inputs, rows)
-        return self._grid[1]
-
-    def _is_open(self, row: GridRow, *, is_small: bool) -> bool:
-        if self.row_list.filter_text:
-            return True
-        return (is_small or row.needs_attention) != (row.name in self._toggled)
-
-    def on_row_list_moved(self) -> None:
-        self._update_below()
-
-    def on_row_list_filtered(self) -> None:
-        self.update_content()
-
-    def update_content(self) -> None:
-        """Render the grid, and give the remaining lines to the events."""
-        was_at_top = self.row_list.scroll_offset.y == 0
-        super().update_content()
-        self._update_below()
-        # If the problems push the selected row off the screen, they matter more.
-        if self._has_new_outage or (was_at_top and self._has_problems):
-            self.row_list.show_from(0)
-
-    def _update_below(self) -> None:
-        if not (self.display and self.last_size):
-            return
-        width, height = self.last_size
-        recent = recent_events(self.state.ring_events, self.state.ring.stability if self.state.ring else None)
-        if self._has_causes:
-            recent = [event for event in recent if event.kind is not EventKind.DIAGNOSED]
-        has_preview = self._is_tall and width >= WIDE
-        least = height // 3 if has_preview else min(_MIN_EVENTS_HEIGHT, 2 + len(recent))
-        if (self.state.reboot is not None or self._down or self._has_timeline) and not has_preview:
-            least = 0  # the rows above matter more
-        below = max(least, height - len(self.row_list.rows) - 2) if height >= _MIN_HEIGHT else 0
-        if (not recent or below < 2) and not has_preview:
-            below = 0
-        self._below.styles.height = below
-        self._preview.display = has_preview
-        context = self.style_context.render_context((width // 2 if has_preview else width) - 2)
-        events = render_events(recent[-max(1, below) :], context)
-        self._events.set_rows([Row(row.line) for row in (Row(context.rule("Events")), *events)][:below])
-        if has_preview:
-            details = render_subject(self.console, self.selected, None, context, is_preview=True)
-            self._preview.set_rows([Row(context.rule("Details")), *details][:below])
+    def _press_button(self, key: str) -> None:
+        self.call_later(self.run_action, f"screen.click_key({key!r})")
 
     # Keys
 
     def enter_key(self) -> KeyBinding:
         selected = self.selected
-        if selected in (HEALTHY_NODES, FENCE_DEVICES):
+        if selected is FENCE_DEVICES:
             return replace(self._fold_key(), key="enter")
+        if isinstance(selected, RingEvent):
+            label = f"go to {format_clock(selected.at)}"
+            return KeyBinding(
+                "enter", label, partial(self.console.show_ring, selected.at), "show the ring at that time"
+            )
+        if isinstance(selected, LinkItem):
+            return KeyBinding("enter", "links", self.console.show_ring, "show the latency and loss of the links")
         if step := next_step_key(self.console, self.style_context.now()):
             return step
         if selected is None:
@@ -305,41 +334,57 @@ class OverviewPane(ClusterPane):
         test = replace(test, scope=KeyScope.CLUSTER, is_suggested=state.running_test is not None)
         refresh = replace(self.discover_key(), scope=KeyScope.CLUSTER)
         check = check_key(self.console, selected)
-        step = self._manual_step(selected)
-        logs, shell = looking_keys(self.console, self._log_focus(selected), step)
-        if node in state.node_names:  # the logs may be those of the problem, but the shell is on the chosen node
-            shell = shell_key(self.console, [node], step)
+        logs, shell = self._looking_keys()
         about = "add a node to the cluster; shows the plan first"
         scope = KeyScope.OTHER_SELECTION if isinstance(selected, GridItem) else KeyScope.CLUSTER  # the menu is full
         add = KeyBinding("a", "add a node", self.console.add_node, about, self.console.refusal(), scope=scope)
         others = (reboot, test, *actions, check, *corosync, add, refresh, self._fold_key())
-        if self._has_problems:
+        if self.card.has_problem or (self.console.overview and self.console.overview.troubles):
             return (self._fix_key(), logs, shell, *others)
         return (self._fix_key(), *others, logs, shell)
 
-    def _log_focus(self, selected: object) -> LogFocus | None:
-        """The cursor starts on a node. While the screen quotes a new line, a row without trouble leads to that line."""
-        focus = focus_of_row(self.console, selected)
-        if self._is_about_problem(selected) and (focus is None or focus.at is None):
-            return self._new_lines.focus or focus
-        return focus
+    def _looking_keys(self) -> Sequence[KeyBinding]:
+        """The logs and the shell are those of the problem, unless the cursor is on other trouble or on an event."""
+        selected = self.selected
+        own = focus_of_row(self.console, selected)
+        problem = self._problem_focus()
+        if problem is None or (self._has_own_trouble(selected) and not self._is_about_problem(selected, problem)):
+            return looking_keys(self.console, own)
+        return looking_keys(self.console, problem, self._manual_step)
 
-    def _is_about_problem(self, selected: object) -> bool:
-        """False if another service is selected than the one that has the first problem."""
+    def _problem_focus(self) -> LogFocus | None:
+        ring = self.state.ring
+        overview = self.console.overview
+        if ring is None or overview is None or not self.card.has_problem:
+            return None
         diagnosis = self.state.current_diagnosis
-        if diagnosis is None or not isinstance(selected, GridItem):
-            return diagnosis is not None
-        names = {selected.service}
-        for service in diagnosis.ring.services if diagnosis.ring else ():
-            if service.name == selected.service:
-                names.update(resource.name for resource in service.resources)
-        return any(problem.place in names for problem in diagnosis.problems[:1])
+        if diagnosis is not None and diagnosis.problems:
+            finder = FocusFinder(ring, diagnosis.incidents)
+            return self.card.new_lines.focus or finder.of_finding(diagnosis.problems[0])
+        services = [GridItem(row.name) for row in overview.rows if row.needs_attention]
+        subject = next(iter((*self.ring.shape.troubled_nodes, *services)), None)
+        return None if subject is None else focus_of_row(self.console, subject)
 
-    def _manual_step(self, selected: object) -> Remedy | None:
-        """The next step, unless another node is selected than the one on which its commands run."""
+    def _has_own_trouble(self, selected: object) -> bool:
+        """A healthy node or service is not what the operator wants to look at during a problem."""
+        overview = self.console.overview
+        if isinstance(selected, GridItem) and overview is not None:
+            return any(row.name == selected.service and row.needs_attention for row in overview.rows)
+        if isinstance(selected, str):
+            return self.ring.picture.is_chosen and selected in self.ring.shape.troubled_nodes
+        return isinstance(selected, RingEvent | LinkItem)
+
+    def _is_about_problem(self, selected: object, problem: LogFocus) -> bool:
+        if isinstance(selected, GridItem):
+            return problem.title in (selected.service, selected.resource)
+        return selected in problem.nodes[:1]
+
+    @property
+    def _manual_step(self) -> Remedy | None:
+        """The next step, if its commands run on one node."""
         diagnosis = self.state.current_diagnosis
         step = diagnosis.guidance.remedy if diagnosis else None
-        return step if step is not None and step.node is not None and selected in (step.node, HEALTHY_NODES) else None
+        return step if step is not None and step.node is not None else None
 
     def _fix_key(self) -> KeyBinding:
         about = "take the doctor's next step; shows the plan first"
@@ -367,35 +412,13 @@ class OverviewPane(ClusterPane):
         selected = self.selected
         overview = self.console.overview
         subject: object = None
-        if selected in (HEALTHY_NODES, FENCE_DEVICES):
+        if selected is FENCE_DEVICES:
             subject = selected
         elif isinstance(selected, GridItem) and overview is not None:
             subject = next((row.name for row in overview.rows if row.name == selected.service and row.parts), None)
         reason = "Select a service with several resources first." if subject is None else ""
-        key = KeyBinding("space", "fold", partial(self._toggle, subject), "show or hide the members", reason)
+        key = KeyBinding("space", "fold", partial(self._services.toggle, subject), "show or hide the members", reason)
         return replace(key, scope=KeyScope.OTHER_SELECTION) if reason else key
-
-    def _toggle(self, subject: object) -> None:
-        if isinstance(subject, str):
-            self.row_list.select(GridItem(subject))
-        self._toggled ^= {subject}
-
-
-def _current_gaps(state: WorkflowState, ring: Ring) -> list[QueryGap]:
-    """Return what the monitor cannot read, and what the diagnosis of a present problem has not read."""
-    gaps = [gap for view in ring.nodes if view.reachable for gap in view.gaps]
-    diagnosis = state.current_diagnosis
-    if diagnosis is not None and diagnosis.problems:
-        gaps += diagnosis.gaps
-    return gaps
-
-
-def _planned(row: Row) -> StyledLine:
-    return as_planned(row.line)
-
-
-def _dimmed(row: Row) -> StyledLine:
-    return row.line.styled("context")
 
 
 def _with_diagnosed_outages(overview: Overview, troubles: Sequence[Trouble]) -> Overview:

@@ -1,4 +1,4 @@
-"""The Ring screen: the timeline, the membership, node logs, and the keys that change corosync."""
+"""The Ring screen: the timeline, the links' graphs, each node's own view, and the keys that change corosync."""
 
 import asyncio
 from collections.abc import Sequence
@@ -7,28 +7,47 @@ from functools import partial
 from math import inf
 
 from textual.app import ComposeResult
+from textual.geometry import Size
 
 from corotui.changes.config.operation_event import operation_event
-from corotui.cluster.phrasing import format_clock, format_count, format_datetime
+from corotui.cluster.phrasing import format_clock, format_datetime
+from corotui.console.controls import BORDERS, Panel
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.panes.logs import follow_cluster_log, show_line
-from corotui.console.render.layout import WIDE, RenderContext, Row, mark, sections
+from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.render.link_graphs import graph_cells, render_link_graphs
 from corotui.console.render.logs import render_logs
 from corotui.console.render.overview import render_stability
-from corotui.console.render.ring import Run, as_planned, render_events, render_history, render_ring
+from corotui.console.render.ring import (
+    Run,
+    as_planned,
+    render_events,
+    render_history,
+    render_operation_note,
+    render_ring,
+)
+from corotui.console.ring_picture import RingPicture
 from corotui.console.session import Session
-from corotui.console.timeline_view import TimelineView
+from corotui.console.timeline_panel import TimelinePanel, describe_span
 from corotui.console.widgets import RowList
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
-from corotui.monitor.history.store import LinkMetrics, PastRing, adjacent_event, load_link_metrics, load_past_ring
+from corotui.monitor.history.store import (
+    LinkMetrics,
+    PastRing,
+    adjacent_event,
+    load_link_metrics,
+    load_link_peaks,
+    load_past_ring,
+)
+from corotui.monitor.link_peaks import LinkPeaks
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.ready import Need
-from corotui.monitor.stability.model import WEEK
+from corotui.monitor.ring_shape import ring_shape
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.workflow.state import Step, WorkflowState
@@ -43,16 +62,10 @@ _RUNS_SINCE = 12 * 3600.0
 _SETTLE_TIME = 5.0
 """Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
 _OF_SERVICES = ("resource-", "node-standby")  # the overview and the line about Pacemaker have these findings
-_MIN_LIST = 3  # lines that the timeline leaves to the list below it
-_MIN_TIMELINE = 5  # lines; a lower pane shows only the sentences about the stability
+_MIN_LIST = 7  # lines of the panel with the matrix, if the ring is healthy
+_MIN_TIMELINE = 5  # lines with the border
 _MAX_TIMELINE = 36
-
-
-def _describe_span(seconds: float) -> str:
-    for unit, length in (("week", WEEK), ("day", 86400), ("hour", 3600)):
-        if seconds >= length:
-            return format_count(round(seconds / length), unit)
-    return format_count(round(seconds / 60), "minute")
+_MAX_GRAPH_STEPS = 60  # each one reads a sample of all nodes from the history
 
 
 def render_past(past: PastRing, context: RenderContext) -> list[Row]:
@@ -71,16 +84,23 @@ class RingPane(ClusterPane):
     `<` and `>` move the timeline's cursor. Keys that change the cluster work only while the present state is shown.
     """
 
-    DEFAULT_CSS = "RingPane > RowList { scrollbar-size-vertical: 0; }"
-
     heading = "Ring"
     has_details = True
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self.title_line.styles.height = 1
-        self._timeline = TimelineView(console)
-        self._timeline_rows = RowList(focusable=False)
+        self._timeline_panel = TimelinePanel(console, self.show_at)
+        self._timeline = self._timeline_panel.view
+        self._graphs = RowList(focusable=False)
+        self._graphs_panel = Panel(self._graphs)
+        self._graphs_panel.display = False
+        self._picture = RingPicture(focusable=False)
+        self._picture_panel = Panel(self._picture)
+        self._picture_panel.display = False
+        self._above = 0
+        """The lines of the panels above the list."""
+        self._peaks: LinkPeaks = {}
+        self._peaks_of: tuple[float, float] | None = None  # the span, and when it was loaded
         self._past: PastRing | None = None
         """The cluster state at the cursor, if the history has one."""
         self._activity: list[str] = []  # as last shown
@@ -100,33 +120,83 @@ class RingPane(ClusterPane):
         """
 
     def compose(self) -> ComposeResult:
-        title, *rest = super().compose()
-        yield from (title, self._timeline_rows, *rest)
+        yield from (self._timeline_panel, self._graphs_panel, self._picture_panel)
+        yield from super().compose()
+
+    def activate(self) -> None:
+        super().activate()
+        if (at := self.console.moment_at) is not None:
+            self.console.moment_at = None
+            self.show_at(at)
 
     # Rendering
 
     def title(self) -> str:
-        ring = self.state.ring
-        if self._log_of is not None or ring is None or not (ring.stability or self._is_past):
-            return self.heading
-        span = _describe_span(self._timeline.span)
-        return f"Ring: {span}" if self._is_past else f"Ring: the last {span.removeprefix('1 ')}"
+        return self._log_of or "What each node sees"
+
+    @property
+    def inner_size(self) -> Size:
+        width, height = super().inner_size
+        return Size(width, max(0, height - self._above))
 
     @property
     def _is_past(self) -> bool:
         return self._timeline.cursor is not None
 
-    def _render_timeline(self, ring: Ring, context: RenderContext) -> list[Row]:
-        """A fault that the list has to show now gets more of the pane. Lanes with trouble take what they need."""
-        height = self.last_size.height - 2  # the title and the rule
-        sentences = [] if self._is_past else render_stability(ring, context)
-        limit = height - len(sentences) - _MIN_LIST
-        if limit < _MIN_TIMELINE or not (ring.stability or self._is_past):
-            return sentences
-        needed = 2 * _MIN_LIST if ring.healthy or self._is_past else 3 * _MIN_LIST
-        room = height - len(sentences) - max(needed, height * 2 // 5 if self.last_size.width >= WIDE else 0)
-        room = min(_MAX_TIMELINE, max(_MIN_TIMELINE, room))
-        return [*sentences, *self._timeline.render(ring, context, room, limit), Row(context.rule())]
+    def _arrange(self, ring: Ring) -> int:
+        """Show the panels above the list, and return their lines. A fault gives the list more of the pane."""
+        width, height = self.last_size
+        context = self.context_for(width)
+        kept = _MIN_LIST if ring.healthy or self._is_past else _MIN_LIST + 2
+        room = height - max(kept, height // 3)
+        has_timeline = bool(ring.stability or self._is_past) and room >= _MIN_TIMELINE
+        closer = room - max(_MIN_TIMELINE + 1, room // 2) if has_timeline else room
+        used = self._show_picture(closer + 1) + self._show_graphs(ring, context, closer)
+        self._timeline_panel.display = has_timeline
+        if has_timeline:
+            lines = min(_MAX_TIMELINE, room - used) - BORDERS
+            used += self._timeline_panel.show_lanes(ring, context, lines)
+        return used
+
+    def _show_picture(self, room: int) -> int:
+        """Show the ring as it was at the cursor."""
+        past = self._past
+        height = 0
+        if past is not None and room > BORDERS:
+            self._picture.set_shape(ring_shape(past.ring))
+            self._picture.fit(self.last_size.width - BORDERS, room - BORDERS)
+            self._picture_panel.show_title(f"The ring at {format_clock(past.at)}", tone="needs")
+            height = min(room + 1, len(self._picture.picture.lines) + BORDERS)
+        self._picture_panel.set_height(height)
+        return height
+
+    def _show_graphs(self, ring: Ring, context: RenderContext, room: int) -> int:
+        rows: list[Row] = []
+        if not self._is_past and room > BORDERS:
+            self._load_peaks(context)
+            rows = render_link_graphs(ring, self._peaks, describe_span(self._timeline.span), context, room - BORDERS)
+        self._graphs.set_rows(rows)
+        self._graphs_panel.show_title("Links, worst path")
+        height = len(rows) + BORDERS if rows else 0
+        self._graphs_panel.set_height(height)
+        return height
+
+    def _load_peaks(self, context: RenderContext) -> None:
+        span = self._timeline.span
+        if (
+            self._peaks_of is not None
+            and self._peaks_of[0] == span
+            and context.now - self._peaks_of[1] < _FIGURES_EVERY
+        ):
+            return
+        self._peaks_of = (span, context.now)
+        steps = min(_MAX_GRAPH_STEPS, graph_cells(context.width))
+        self.console.background.cancel_watch("peaks")
+        self.console.background.start_watch("peaks", partial(self._read_peaks, context.now - span, context.now, steps))
+
+    async def _read_peaks(self, since: float, until: float, steps: int) -> None:
+        self._peaks = await asyncio.to_thread(load_link_peaks, self.workflow.directory, since, until, steps)
+        self.console.request_frame()
 
     @property
     def is_split(self) -> bool:
@@ -152,8 +222,8 @@ class RingPane(ClusterPane):
         events = [event for event in recent if (event.fields.code, event.node) not in listed]
         history = render_history(events, self._runs, self._opened, context)
         own = tuple(finding for finding in ring.findings if not finding.code.startswith(_OF_SERVICES))
-        rows = render_ring(replace(ring, findings=own), history, context)
-        note = self.render_operation_note(state, context)
+        rows = render_ring(replace(ring, findings=own), history, context, render_stability(ring, context))
+        note = render_operation_note(state, context)
         return sections(note, [replace(row, line=as_planned(row.line)) for row in rows]) if note else rows
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
@@ -189,11 +259,12 @@ class RingPane(ClusterPane):
             self._journal_of = known
             self._runs = _runs(self.workflow.directory, self.style_context.now())
         ring = self.state.ring
-        rows: list[Row] = []
-        if self.display and self.last_size and ring is not None and self._log_of is None:
-            rows = self._render_timeline(ring, self.style_context.render_context(self.last_size.width - 2))
-        self._timeline_rows.styles.height = len(rows)
-        self._timeline_rows.set_rows(rows)
+        if ring is None or self._log_of is not None:
+            self._above = 0
+            for panel in (self._timeline_panel, self._graphs_panel, self._picture_panel):
+                panel.display = False
+        elif self.display and self.last_size:
+            self._above = self._arrange(ring)
         super().update_content()
         if self._timeline.activity != self._activity:
             self._activity = self._timeline.activity

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from textual.app import ComposeResult
+from textual.widget import Widget
 
 from corotui.cluster.model import Install, InstallMethod
 from corotui.console.activity_log import LogEntry
@@ -37,11 +37,8 @@ class SoftwarePane(StepPane):
         self._stages.display = False
         self._draft = ""  # the location of an archive whose checksum is not confirmed yet
 
-    def compose(self) -> ComposeResult:
-        title, *others = super().compose()
-        yield title
-        yield self._stages
-        yield from others
+    def panel_parts(self) -> Sequence[Widget]:
+        return self._stages, self.action_line, self.row_list
 
     # Rendering
 
@@ -58,7 +55,7 @@ class SoftwarePane(StepPane):
             self.row_list.set_rows(())
             self._stages.display = is_building
         if is_building and self.last_size:
-            context = self.style_context.render_context(self.last_size.width - 2)
+            context = self.style_context.render_context(self.inner_size.width - 2)
             rows = [*render_software(self.state, context), Row(context.rule("Log"))]
             self._stages.styles.height = len(rows)
             self._stages.set_rows(rows)

@@ -1,18 +1,19 @@
 """Renders the impact of a plan, for the Rollout step and for confirmation dialogs."""
 
-from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.console.render.labelled import UNLIMITED, Entry, render_entries
+from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.engine.approve.plan_text import PlanText
 
 
-def _render_warnings(text: PlanText, context: RenderContext) -> list[Row]:
-    """Return the first rows of a plan: what clients will notice, and the risks."""
-    rows = context.text(*text.outages, first=mark("failed"), style="broken")
-    if text.effects:
-        rows += context.text(" ".join(text.effects), style="strong")
-    return rows + context.text(*text.risks, first=mark("needs"))
-
-
 def render_plan_text(text: PlanText, context: RenderContext) -> list[Row]:
-    """Return a plan without its details."""
-    assurances = context.note(" ".join(text.assurances)) if text.assurances else []
-    return sections(_render_warnings(text, context), context.text(*text.steps), assurances)
+    """Return a plan without its details. What clients will notice comes first, and nothing is cut."""
+    harms = [Entry("Clients", sentence, "broken", UNLIMITED, glyph="failed") for sentence in text.outages]
+    if text.effects:
+        harms.append(Entry("Clients", " ".join(text.effects), "strong", UNLIMITED))
+    harms += [Entry("Risks", sentence, "needs", UNLIMITED, glyph="needs") for sentence in text.risks]
+    if not (harms or text.assurances):
+        return context.text(*text.steps)  # a question needs no label
+    course = [Entry("Steps", sentence, "", UNLIMITED) for sentence in text.steps]
+    if text.assurances:
+        course.append(Entry("Safety", " ".join(text.assurances), "context", UNLIMITED))
+    return sections(render_entries(harms, context), render_entries(course, context))

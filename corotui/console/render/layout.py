@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from functools import cached_property
-from itertools import starmap, zip_longest
+from itertools import groupby, starmap, zip_longest
 from typing import Literal
 
 from corotui.classes import dataclass
@@ -18,7 +18,19 @@ from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
 from corotui.memory import line_cache
 
 StyleName = Literal[
-    "", "accent", "verified", "broken", "needs", "context", "strong", "key", "rule", "alarm", "caution", "working"
+    "",
+    "accent",
+    "verified",
+    "broken",
+    "needs",
+    "context",
+    "strong",
+    "key",
+    "rule",
+    "selected",
+    "alarm",
+    "caution",
+    "working",
 ]
 """Semantic style names.
 
@@ -196,13 +208,13 @@ def table_row(cells: Sequence[Cell], widths: Sequence[int], *, right_aligned: Co
     return StyledLine(*parts[1:])
 
 
-def fit_widths(preferred: Sequence[int], total: int) -> list[int]:
-    """Return column widths that fit into `total` cells, including two spaces between columns.
+def fit_widths(preferred: Sequence[int], total: int, *, gap: int = 2) -> list[int]:
+    """Return column widths that fit into `total` cells, including `gap` cells between columns.
 
     The widest columns shrink first. No column shrinks below 4 cells, even if the table then does not fit.
     """
     widths = list(preferred)
-    spare = total - sum(widths) - 2 * (len(widths) - 1)
+    spare = total - sum(widths) - gap * (len(widths) - 1)
     while spare < 0 and max(widths) > 4:
         widths[widths.index(max(widths))] -= 1
         spare += 1
@@ -224,7 +236,7 @@ GLYPHS: Mapping[str, Piece] = {
     "info": ("·", "context"),
     "warning": ("!", "needs"),
     "error": ("✗", "broken"),
-    "up": ("●", ""),
+    "up": ("●", "verified"),
     "primary": ("★", "accent"),
     "partly": ("◐", "needs"),
     "down": ("○", "broken"),
@@ -237,6 +249,7 @@ SPARKS = "▁▂▃▄▅▆▇█"
 
 
 _ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█★▾└━┄▲", "+>.x*o%-||-v.><-\"\"''x~u__::||==#v`=-^")
+_ASCII |= str.maketrans("╭╮╰╯┬┴┼┷┿┊╌■□◆░", "+++++++++:.#o*.")
 
 
 def to_ascii(text: str) -> str:
@@ -247,6 +260,18 @@ def to_ascii(text: str) -> str:
 def mark(state: str) -> StyledLine:
     """Return the glyph of a state, followed by a space."""
     return StyledLine(GLYPHS[state], " ")
+
+
+def line_of(cells: Iterable[Piece]) -> StyledLine:
+    """Return cells as a line with as few pieces as possible."""
+    runs = [("".join(text for text, _ in run), style) for style, run in groupby(cells, key=lambda cell: cell[1])]
+    return StyledLine(*runs)
+
+
+def bar_cell(share: float, row: int, height: int) -> str:
+    """Return one cell of a bar that fills a share of the height. Row 0 is the lowest, where any value is visible."""
+    eighths = min(len(SPARKS), max(1, round(share * height * len(SPARKS))) - row * len(SPARKS))
+    return SPARKS[eighths - 1] if eighths > 0 else ""
 
 
 def _to_line(cell: Value) -> StyledLine:

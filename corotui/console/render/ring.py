@@ -34,6 +34,7 @@ from corotui.monitor.quorum import members_without_device
 from corotui.monitor.ready import ring_need
 from corotui.monitor.stability.text import count_losses
 from corotui.stack.pacemaker.status import Pacemaker
+lazy from corotui.workflow.state import WorkflowState
 
 _WIDE_CELL = 9
 _NARROW_CELL = 3
@@ -52,13 +53,13 @@ _MAX_EVENTS = 100
 _IN_MATRIX = (LINK_DOWN, MEMBER_MISSING)
 
 
-def render_ring(ring: Ring, history: Sequence[Row], context: RenderContext) -> list[Row]:
-    """Return the membership and the findings that it does not show, followed by the `history` rows."""
+def render_ring(ring: Ring, history: Sequence[Row], context: RenderContext, stability: Sequence[Row] = ()) -> list[Row]:
+    """Return the membership and the findings that it does not show, followed by the `stability` and the `history`."""
     findings: list[Row] = []
     for finding in ring.findings:
         if finding.severity is not Severity.OK and finding.code not in _IN_MATRIX:
             findings += render_finding(replace(finding, remedies=()), context)
-    return [*sections(render_membership(ring, context), findings), Row(context.rule("Events")), *history]
+    return [*sections(render_membership(ring, context), findings, stability), Row(context.rule("Events")), *history]
 
 
 def render_membership(ring: Ring, context: RenderContext) -> list[Row]:
@@ -74,7 +75,20 @@ def render_membership(ring: Ring, context: RenderContext) -> list[Row]:
 
 def render_quorum_services(ring: Ring, context: RenderContext) -> list[Row]:
     """Return the quorum device and /etc/pve, if the cluster has them."""
-    return [*render_device(ring), *_render_pmxcfs(ring, context)]
+    summary = pmxcfs_summary(ring.nodes)
+    pmxcfs = context.text(summary, first="/etc/pve    ", style=_pmxcfs_style(ring)) if summary else []
+    return [*render_device(ring), *pmxcfs]
+
+
+def render_operation_note(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return a note about the running operation, or no rows if there is none."""
+    progress = state.progress
+    if progress is None or not progress.running:
+        return []
+    operation = "An operation is in progress."
+    if not progress.in_this_process:
+        operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
+    return context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
 
 
 def as_planned(line: StyledLine) -> StyledLine:
@@ -287,13 +301,14 @@ def render_device(ring: Ring) -> list[Row]:
     return [Row(StyledLine(head, state))]
 
 
-def _render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
-    """Return the state of /etc/pve, if the cluster runs Proxmox VE."""
+def render_pmxcfs(ring: Ring) -> StyledLine | None:
+    """Return the state of /etc/pve on one line, if the cluster runs Proxmox VE."""
     summary = pmxcfs_summary(ring.nodes)
-    if not summary:
-        return []
-    style: StyleName = "" if ring.pmxcfs_severity is Severity.OK else "needs"
-    return list(context.text(summary, first="/etc/pve    ", style=style))
+    return StyledLine(faint("/etc/pve "), (summary, _pmxcfs_style(ring))) if summary else None
+
+
+def _pmxcfs_style(ring: Ring) -> StyleName:
+    return "" if ring.pmxcfs_severity is Severity.OK else "needs"
 
 
 # Pacemaker

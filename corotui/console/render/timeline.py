@@ -3,16 +3,15 @@
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import groupby
 from math import ceil
 
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import table_labels
-from corotui.console.render.layout import SPARKS, Piece, Row, StyledLine, StyleName, faint
+from corotui.console.render.layout import Piece, Row, StyledLine, StyleName, bar_cell, faint, line_of
 from corotui.monitor.stability.text import format_timer
 from corotui.monitor.stability.timeline import Axis, Lane, LaneKind, Mark, Timeline
 
-_LABEL = 17  # cells
+LABEL = 17  # cells
 _MIN_CELLS = 12
 _MAX_CELLS = 300
 _GRAPH = range(3, 6)  # rows of the graph of the token waits
@@ -20,7 +19,7 @@ _TICKS = (60, 120, 300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 864
 _TICK_WIDTH = 11
 _UNLIMITED = 1000  # rows
 _MARKS: dict[Mark, tuple[str, StyleName, str]] = {
-    Mark.CALM: ("━", "accent", "calm"),
+    Mark.CALM: ("━", "verified", "calm"),
     Mark.DISTURBED: ("!", "needs", "disturbed"),
     Mark.TOKEN_LOST: ("✗", "broken", "token lost"),
     Mark.DOWN: ("○", "broken", "down"),
@@ -31,7 +30,7 @@ _MARKS: dict[Mark, tuple[str, StyleName, str]] = {
 
 def timeline_cells(width: int) -> int:
     """Return the number of cells that fit beside the labels."""
-    return min(_MAX_CELLS, max(_MIN_CELLS, width - _LABEL))
+    return min(_MAX_CELLS, max(_MIN_CELLS, width - LABEL))
 
 
 def render_timeline(
@@ -60,7 +59,7 @@ def render_timeline(
     return [Row(line) for line in lines]
 
 
-def render_legend(timeline: Timeline) -> Row:
+def render_legend(timeline: Timeline) -> StyledLine:
     """Return the meaning of the marks that the timeline has."""
     used = {mark for lane in timeline.lanes for mark in lane.marks}
     if timeline.token.has_trouble:
@@ -68,13 +67,12 @@ def render_legend(timeline: Timeline) -> Row:
     entries = []
     for mark, (glyph, style, meaning) in _MARKS.items():
         if mark in used:
-            entries.append(StyledLine((glyph, style), faint(f" {meaning}  ")))
-    return Row(StyledLine(*entries))
+            entries.append(StyledLine("  " if entries else "", (glyph, style), faint(f" {meaning}")))
+    return StyledLine(*entries)
 
 
 def _line(label: StyledLine | str, cells: Sequence[Piece]) -> StyledLine:
-    runs = [("".join(text for text, _ in run), style) for style, run in groupby(cells, key=lambda cell: cell[1])]
-    return StyledLine(StyledLine(label).pad(_LABEL - 1), " ", *runs)
+    return StyledLine(StyledLine(label).pad(LABEL - 1), " ", line_of(cells))
 
 
 def _folded(lanes: Sequence[Lane], room: int, limit: int) -> list[Lane]:
@@ -134,12 +132,6 @@ def _axis_text(axis: Axis, now: float) -> str:
     return f"{text:{axis.cells - len(end)}}{end}"
 
 
-def _bar(share: float, row: int, height: int) -> str:
-    """Return one cell of a bar that fills a share of the height. Row 0 is the lowest, where any value is visible."""
-    eighths = min(len(SPARKS), max(1, round(share * height * len(SPARKS))) - row * len(SPARKS))
-    return SPARKS[eighths - 1] if eighths > 0 else ""
-
-
 def _graph_label(top: str, row: int, height: int, *, is_timeout: bool) -> StyledLine:
     if row == 0:
         return StyledLine("token wait")
@@ -155,9 +147,9 @@ def _render_waits(timeline: Timeline, height: int) -> Iterator[StyledLine]:
         cells: list[Piece] = []
         for wait, mark in zip(timeline.waits, timeline.token.marks, strict=True):
             share = None if wait is None or not top else wait / top
-            bar = _bar(1.0, row, height) if mark is Mark.TOKEN_LOST else ""
+            bar = bar_cell(1.0, row, height) if mark is Mark.TOKEN_LOST else ""
             if share is not None and not bar:
-                bar = _bar(share, row, height)
+                bar = bar_cell(share, row, height)
             if bar:
                 cells.append((bar, _MARKS[max(mark, Mark.CALM)][1]))
             elif row == 0:

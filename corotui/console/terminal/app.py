@@ -12,6 +12,7 @@ import sys
 import traceback
 from collections import deque
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any, ClassVar, cast
 
 from rich.console import RenderableType
@@ -27,11 +28,12 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from corotui.cluster.text import outgoing_line
-from corotui.console.style import PALETTES, StyleContext
+from corotui.console.style import StyleContext
 from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
 from corotui.console.terminal.ending import EndWatch
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
 from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
+from corotui.console.themes import palette_named
 from corotui.terminal import POLL_SECONDS, SavedSettings, end_programs, is_terminal_lost
 
 _STDERR = 2  # the descriptor that Textual draws on
@@ -95,23 +97,17 @@ class ConsoleApp(ErrorBarrier, App[int]):
 
     ENABLE_COMMAND_PALETTE = False
     BINDINGS: ClassVar[list[BindingType]] = [Binding("ctrl+z", "suspend_process", show=False)]
-    CSS = """
-    Input, Input:focus { color: $foreground; border: none; height: 1; padding: 0; background-tint: $foreground 0%; }
-    * { scrollbar-color: $rule; scrollbar-color-hover: $context; scrollbar-color-active: $primary;
-        scrollbar-background: $background; scrollbar-background-hover: $background;
-        scrollbar-background-active: $background; }
-    """
+    CSS_PATH = Path(__file__).parents[1] / "console.tcss"
 
     def __init__(self, style_context: StyleContext) -> None:
+        self.style_context = style_context  # Textual's constructor already needs the variables of the stylesheet
         super().__init__(ansi_color=True if style_context.palette.theme.ansi else None)
-        self.style_context = style_context
         self.session: OpenCluster | None = None
         """The cluster that is open."""
         self.home: ClusterList | None = None
         """The cluster list, or None if the console was started for a single cluster."""
         self.animation_level = "none"
-        for palette in PALETTES.values():
-            self.register_theme(palette.theme)
+        self.register_theme(style_context.palette.theme)
         self.theme = style_context.palette.theme.name
         self._is_behind = False  # True if a frame was skipped because the terminal is too slow
         self.fatal_error = ""
@@ -137,6 +133,10 @@ class ConsoleApp(ErrorBarrier, App[int]):
         shown = self.home if self.session is None else self.session
         assert shown is not None
         return shown
+
+    def get_css_variables(self) -> dict[str, str]:
+        style = self.style_context
+        return {**super().get_css_variables(), **style.palette.variables, "frame": "ascii" if style.ascii else "round"}
 
     def get_default_screen(self) -> Screen[Any]:  # Any: as in Textual
         return self.shown.screen
@@ -315,7 +315,8 @@ class ConsoleApp(ErrorBarrier, App[int]):
 
     def use_theme(self, name: str) -> None:
         """Switch to another theme."""
-        self.style_context.palette = PALETTES[name]
+        self.style_context.palette = palette_named(name)
+        self.register_theme(self.style_context.palette.theme)
         self.theme = name
         self.redraw()
 

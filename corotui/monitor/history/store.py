@@ -34,6 +34,7 @@ from corotui.monitor.history.legacy import legacy_event, with_error_reason
 from corotui.monitor.history.past import INTERVAL_TABLES, PastTables
 from corotui.monitor.history.past import TABLES as PAST_TABLES
 from corotui.monitor.json_form import from_json_form
+from corotui.monitor.link_peaks import LinkPeak, LinkPeaks, link_peaks
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
 from corotui.monitor.stability.model import Period, RingPast, RingReading
@@ -606,18 +607,34 @@ def adjacent_event(directory: Directory, at: float, *, back: bool) -> float | No
 def load_link_metrics(directory: Directory, node: str, since: float, until: float) -> LinkMetrics:
     """Return a node's link states over a period, in `METRIC_STEPS` steps. Raises the errors of `read_history`."""
     figures: dict[tuple[int, str], list[LinkView | None]] = {}
-    if not directory.history_db.exists():
-        return figures
-    step = (until - since) / METRIC_STEPS
-    with read_history(directory) as history:
-        for number in range(METRIC_STEPS):
-            sample = history.sample_at(since + (number + 1) * step)
-            if sample is None or sample.at < since + number * step - _MAX_SAMPLE_AGE:
-                continue
-            for view in views_of(sample):
-                for link in view.links if view.name == node else ():
-                    figures.setdefault((link.link, link.peer), [None] * METRIC_STEPS)[number] = link
+    for number, views in _sampled_views(directory, since, until, METRIC_STEPS):
+        for view in views:
+            for link in view.links if view.name == node else ():
+                figures.setdefault((link.link, link.peer), [None] * METRIC_STEPS)[number] = link
     return figures
+
+
+def load_link_peaks(directory: Directory, since: float, until: float, steps: int) -> LinkPeaks:
+    """Return the peaks of all links over a period. Raises the errors of `read_history`."""
+    peaks: dict[int, list[LinkPeak | None]] = {}
+    for number, views in _sampled_views(directory, since, until, steps):
+        for link, peak in link_peaks(views).items():
+            peaks.setdefault(link, [None] * steps)[number] = peak
+    return peaks
+
+
+def _sampled_views(
+    directory: Directory, since: float, until: float, steps: int
+) -> Iterator[tuple[int, Sequence[NodeView]]]:
+    """Yield the number of each monitored time step, with the nodes' views at its end."""
+    if not directory.history_db.exists():
+        return
+    step = (until - since) / steps
+    with read_history(directory) as history:
+        for number in range(steps):
+            sample = history.sample_at(since + (number + 1) * step)
+            if sample is not None and sample.at >= since + number * step - _MAX_SAMPLE_AGE:
+                yield number, views_of(sample)
 
 
 def past_ring(history: HistoryReader, at: float, now: float) -> PastRing | None:

@@ -90,10 +90,14 @@ class OverviewNode:
         return self.pacemaker is not None and self.pacemaker.is_remote
 
     @property
+    def is_in_order(self) -> bool:
+        """True if the node itself needs no attention. A link may still be down."""
+        return self.condition.severity is Severity.OK and not self.has_ssh_fault
+
+    @property
     def is_healthy(self) -> bool:
-        """True if the node needs no attention."""
-        has_all_links = all(link.connected == link.peers for link in self.links)
-        return self.condition.severity is Severity.OK and has_all_links and not self.has_ssh_fault
+        """True if neither the node nor its links need attention."""
+        return self.is_in_order and all(link.connected == link.peers for link in self.links)
 
 
 def overview_nodes(ring: Ring) -> tuple[OverviewNode, ...]:

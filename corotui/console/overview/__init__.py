@@ -1,0 +1,1 @@
+"""The panels of the Overview screen. `panes/overview.py` arranges them, and has the keys."""

@@ -1,0 +1,1 @@
+"""Draws a `RingShape`. `draw.py` chooses the form that fits."""

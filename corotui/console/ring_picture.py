@@ -1,0 +1,139 @@
+"""The widget that shows the ring's picture, and in which its nodes and links can be selected."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import ClassVar
+
+from textual import events
+from textual.binding import Binding, BindingType
+from textual.message import Message
+from textual.strip import Strip
+from textual.widget import Widget
+
+from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine
+from corotui.console.render.picture.draw import draw_ring
+from corotui.console.render.picture.parts import NO_ADDITIONS, Additions, Picture
+from corotui.console.render.ring import LinkItem
+from corotui.console.terminal.app import ConsolePart
+from corotui.monitor.ring_shape import RingShape
+
+MARGINS = 2
+"""The cells that the widget leaves free, one on each side."""
+Restyle = Callable[[StyledLine], StyledLine]
+
+
+class RingPicture(ConsolePart, Widget, can_focus=True):
+    """Until the operator moves the cursor, it is on the node that has trouble."""
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("up,k", "move(-1)", show=False),
+        Binding("down,j", "move(1)", show=False),
+        Binding("home,g", "edge(0)", show=False),
+        Binding("end,G", "edge(-1)", show=False),
+    ]
+
+    class Moved(Message):
+        """The message that is posted when the cursor moves to another node or link."""
+
+    class Passed(Message):
+        """The message that is posted when a key moves beyond the last node or link."""
+
+    def __init__(self, *, focusable: bool = True) -> None:
+        super().__init__()
+        self.can_focus = focusable
+        self.picture = Picture()
+        """What is drawn."""
+        self._shape = RingShape((), ())
+        self._additions = NO_ADDITIONS
+        self._restyle: Restyle | None = None
+        self._room = (0, 0)
+        self._chosen: object = None
+        self._drawn: dict[tuple[int, int], Picture] = {}
+
+    @property
+    def _stops(self) -> Sequence[object]:
+        """What the keys visit. A link without trouble is left out, because it has no action of its own."""
+        shape = self._shape
+        names = [node.name for node in (*shape.nodes, *shape.remote_nodes)]
+        return [*names, *(LinkItem(link.number) for link in shape.links if not link.is_whole)]
+
+    @property
+    def selected(self) -> object:
+        """A node name or a `LinkItem`. None while there is no picture."""
+        stops = self._stops
+        if isinstance(self._chosen, LinkItem) or self._chosen in stops:
+            return self._chosen
+        return next(iter((*self._shape.troubled_nodes, *stops)), None)
+
+    @property
+    def is_chosen(self) -> bool:
+        """True once the operator has moved the cursor."""
+        return self._chosen is not None
+
+    def has(self, subject: object) -> bool:
+        return subject in self._stops
+
+    def select(self, subject: object) -> None:
+        self._chosen = subject
+        self._redraw()
+        self.post_message(self.Moved())
+
+    def set_shape(self, shape: RingShape, additions: Additions = NO_ADDITIONS, restyle: Restyle | None = None) -> None:
+        """Set what to draw. `restyle` is applied to each line. Call `fit` afterwards."""
+        if (shape, additions) != (self._shape, replace(self._additions, selected=None)):
+            self._shape = shape
+            self._additions = additions
+            self._drawn.clear()
+        if restyle is not self._restyle:
+            self._restyle = restyle
+            self.refresh()
+
+    def measure(self, width: int, height: int) -> Picture:
+        """Return the picture that `fit` would show. See `draw_ring` for the limits."""
+        selected = self.selected if self.has_focus else None
+        if selected != self._additions.selected:
+            self._additions = replace(self._additions, selected=selected)
+            self._drawn.clear()
+        if (width, height) not in self._drawn:
+            self._drawn[width, height] = draw_ring(self._shape, width - MARGINS, height, self._additions)
+        return self._drawn[width, height]
+
+    def fit(self, width: int, height: int) -> None:
+        """Show the most detailed picture for a widget of this size."""
+        self._room = (width, height)
+        self._redraw()
+
+    def _redraw(self) -> None:
+        picture = self.measure(*self._room)
+        if picture != self.picture:
+            self.picture = picture
+            self.refresh()
+
+    def watch_has_focus(self, _has_focus: bool) -> None:
+        self._redraw()
+
+    def action_move(self, offset: int) -> None:
+        stops = self._stops
+        place = (stops.index(self.selected) if self.selected in stops else len(stops) - 1) + offset
+        if place >= len(stops):
+            self.post_message(self.Passed())
+        elif place >= 0:
+            self.select(stops[place])
+
+    def action_edge(self, place: int) -> None:
+        if self._stops:
+            self.select(self._stops[place])
+
+    async def on_click(self, event: events.Click) -> None:
+        subject = self.picture.subject_at(event.x - 1, event.y)
+        if subject is not None and self.can_focus:
+            self.select(subject)
+            if event.chain == 2:
+                await self.run_action("screen.click_key('enter')")
+
+    def render_line(self, y: int) -> Strip:
+        lines = self.picture.lines
+        line = lines[y] if y < len(lines) else EMPTY_LINE
+        if self._restyle is not None:
+            line = self._restyle(line)
+        return self.style_context.to_strip(line, self.size.width, first=BLANK)
