@@ -64,6 +64,8 @@ _SETTLE_TIME = 5.0
 _OF_SERVICES = ("resource-", "node-standby")  # the overview and the line about Pacemaker have these findings
 _MIN_LIST = 7  # lines of the panel with the matrix, if the ring is healthy
 _MIN_TIMELINE = 5  # lines with the border
+_MIN_GRAPHS = 4  # lines of the border, the heading and the token; each link takes two more
+_TALL = 28
 _MAX_TIMELINE = 36
 _MAX_GRAPH_STEPS = 60  # each one reads a sample of all nodes from the history
 
@@ -150,8 +152,11 @@ class RingPane(ClusterPane):
         kept = _MIN_LIST if ring.healthy or self._is_past else _MIN_LIST + 2
         room = height - max(kept, height // 3)
         has_timeline = bool(ring.stability or self._is_past) and room >= _MIN_TIMELINE
-        closer = room - max(_MIN_TIMELINE + 1, room // 2) if has_timeline else room
-        used = self._show_picture(closer + 1) + self._show_graphs(ring, context, closer)
+        closer = room
+        if has_timeline:
+            least_graphs = _MIN_GRAPHS + 2 * min(len(ring.links), 2)
+            closer = min(room - _MIN_TIMELINE - 1, max(least_graphs, room // 2 if height >= _TALL else 0))
+        used = self._show_picture(max(closer, room // 2)) + self._show_graphs(ring, context, closer)
         self._timeline_panel.display = has_timeline
         if has_timeline:
             lines = min(_MAX_TIMELINE, room - used) - BORDERS

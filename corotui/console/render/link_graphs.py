@@ -33,7 +33,7 @@ def graph_cells(width: int) -> int:
 
 
 def render_link_graphs(ring: Ring, past: LinkPeaks, span: str, context: RenderContext, height: int) -> list[Row]:
-    """Return the worst path of each link over time. Links that `height` has no room for are left out, calm ones first."""
+    """Return the worst path of each link over time. A low `height` leaves out links, calm ones first."""
     present = link_peaks(ring.nodes)
     token = _render_token(ring, context)
     room = height - len(token) - 1

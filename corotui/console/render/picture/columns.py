@@ -1,6 +1,7 @@
 """The picture of a small cluster: a column for each node, whose stem hangs on the lines of the links."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from corotui.classes import dataclass
 from corotui.cluster.short_names import table_labels
@@ -44,7 +45,8 @@ class _Column:
 def draw_columns(shape: RingShape, lines: Sequence[Bus], additions: Additions, *, has_cards: bool) -> Picture:
     """Return the nodes side by side, as cards or on one line, with a gap between the partitions."""
     labels = table_labels(node.name for node in shape.nodes)
-    draw_node = _node_card if has_cards else _node_line
+    has_details = shape.device is not None or any(_render_detail(node, additions).width for node in shape.nodes)
+    draw_node = partial(_node_card, has_details=has_details) if has_cards else _node_line
     sides = []
     for partition in shape.partitions:
         columns = [draw_node(node, labels[node.name], partition, additions) for node in partition.nodes]
@@ -136,19 +138,21 @@ def _node_line(node: OverviewNode, label: str, partition: Partition, additions: 
     return _Column(node.name, [StyledLine(cursor, look.glyph, " ", name, *remarks, " ")], 1)
 
 
-def _node_card(node: OverviewNode, label: str, partition: Partition, additions: Additions) -> _Column:
+def _render_detail(node: OverviewNode, additions: Additions) -> StyledLine:
+    if node.is_unreachable:
+        return _render_access(node)
+    return additions.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
+
+
+def _node_card(node: OverviewNode, label: str, partition: Partition, additions: Additions, *, has_details: bool) -> _Column:
     look = node_look(node, partition, additions)
     word: Piece = (look.word, "" if look.style == "verified" else look.style)
     state = StyledLine(look.glyph, " ", word, faint(" DC" if node.is_dc else ""))
-    detail = additions.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
-    if node.is_unreachable:
-        detail = _render_access(node)
-    elif partition.standing is Standing.INQUORATE and not detail.width and node.links:
-        detail = faint("SSH works")
+    body = [state, _render_detail(node, additions)] if has_details else [state]
     title = StyledLine(("─", look.style), " ", (label, "strong"), " ")
     if additions.selected == node.name:
         title = StyledLine(("▌", "accent"), (f" {label} ", "selected"))
-    return _card(node.name, title, [state, detail], look.style)
+    return _card(node.name, title, body, look.style)
 
 
 def _card(name: str, title: StyledLine, body: Sequence[StyledLine], style: StyleName) -> _Column:
