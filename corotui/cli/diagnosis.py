@@ -6,13 +6,11 @@ import sys
 from collections.abc import Sequence
 from dataclasses import replace
 
-from corotui.cli import exit_codes
 from corotui.cli.doctor_options import NEXT
 from corotui.cli.new_lines import new_lines_json, new_lines_text
 from corotui.cli.output import Output, finding_lines, remedies_lines, remedy_details
 from corotui.cli.prose import Prose
 from corotui.cluster.finding import (
-    NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
     PROBLEMS_ENDED,
     UNEXPLAINED,
@@ -27,11 +25,13 @@ from corotui.cluster.finding import (
     worst_severity,
 )
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.checks.table import CAUSE_COUNT
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Guidance
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
-from corotui.monitor.health import Health, HealthState, describe_problems
-from corotui.monitor.pacemaker_checks.codes import DISABLED, PACEMAKER_UNKNOWN
+from corotui.monitor.pacemaker_checks.codes import DISABLED
+from corotui.monitor.verdict.decide import saved_verdict
+from corotui.monitor.verdict.model import Verdict
 lazy from corotui.diagnosis.log_context.result import LogExcerpt
 lazy from corotui.stack.logs.unread_lines import UnreadLines
 
@@ -50,7 +50,7 @@ def print_diagnosis(
     source: str = "",
     limits: Sequence[str] = (),
     shows_state: bool = True,
-    health: Health | None = None,
+    verdict: Verdict | None = None,
     guidance: Guidance = NO_GUIDANCE,
     new_lines: LogExcerpt | None = None,
     unread: UnreadLines | None = None,
@@ -69,19 +69,19 @@ def print_diagnosis(
         urgent.insert(0, shown[0])
     less_urgent = [finding for finding in shown if finding not in urgent]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
-    is_complete = not any(finding.code == PACEMAKER_UNKNOWN for finding in findings)
-    is_healthy = shows_state and is_complete and not errors and (health is None or health.is_working)
+    is_healthy = (verdict or saved_verdict(findings, is_complete=shows_state)).healthy
     lead = {"outage": guidance.outage, "next_step": guidance, **new_lines_json(new_lines)}
     if unread is not None:
         lead["unread_lines"] = unread
     out.document(
-        {"healthy": is_healthy, "health": health, **counts, **lead, "findings": findings, "limits": list(limits)}
+        {"healthy": is_healthy, "health": verdict, **counts, **lead, "findings": findings, "limits": list(limits)}
     )
     summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
     gaps = out.gap_lines()
     has_only_notes = all(finding.severity is Severity.INFO for finding in findings)
-    if has_only_notes and health is not None and health.state is not HealthState.HEALTHY:
-        out.data(Prose(f"{out.mark('warning')} The cluster is not healthy: {describe_problems(health.problems)}."))
+    is_explained = any(finding.role is Role.PROBLEM or finding in errors for finding in findings)
+    if verdict is not None and not verdict.is_calm and (has_only_notes or (verdict.has_fault and not is_explained)):
+        out.data(Prose(f"{out.mark(verdict.severity)} The cluster is {verdict.summary}."))
     elif has_only_notes and all(finding.code in _NO_PROBLEM for finding in findings):
         if shows_state:
             out.data(f"{out.mark('ok')} No problems found. {summary}")
@@ -198,10 +198,3 @@ def _print_next_step_only(out: Output, findings: Sequence[Finding], rows: float)
         out.findings([headline], certainty=True)
     if omitted := dict.fromkeys(finding.code for finding in others[len(headlines) :]):
         out.data(Prose(f"Also: {format_list(list(omitted), most=3)}."))
-
-
-def diagnosis_exit_code(findings: Sequence[Finding]) -> int:
-    if any(finding.code == NODE_UNREACHABLE for finding in findings):
-        return exit_codes.UNREACHABLE
-    failed = any(finding.severity is Severity.ERROR for finding in findings)
-    return exit_codes.FAILED if failed else exit_codes.DONE

@@ -9,21 +9,22 @@ from corotui.cli.prose import Prose
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
-from corotui.monitor.health import Health, cluster_health
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.model import Verdict
 from corotui.workflow.workflow import Workflow
 
 _HEALTH_TIMEOUT = 30.0  # seconds
 
 
-async def query_health(workflow: Workflow) -> Health | None:
+async def query_health(workflow: Workflow) -> Verdict | None:
     """Return the health of the cluster after a change; None if the query fails or is slow."""
     with suppress(CorotuiError, TimeoutError):
         async with asyncio.timeout(_HEALTH_TIMEOUT):
-            return cluster_health(await workflow.status.query(checks=True))
+            return cluster_verdict(await workflow.status.query(checks=True))
     return None
 
 
-def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -> None:
+def print_outcome(out: Output, outcome: Outcome, health: Verdict | None = None) -> None:
     """Print the result, each node's problem and log lines, and the next step on stderr.
 
     Unless --quiet is set, also print an outage that was longer than planned and the command that reverts the change.
@@ -45,7 +46,7 @@ def print_outcome(out: Output, outcome: Outcome, health: Health | None = None) -
         out.info(Prose(outcome.revert))
     code = exit_code(outcome)
     is_verified = outcome.healthy or code == exit_codes.DONE  # any other failure is reported as unhealthy
-    is_healthy = is_verified and health is not None and health.is_working
+    is_healthy = is_verified and health is not None and health.healthy
     out.document({"event": "done", **outcome.to_json(), "healthy": is_healthy, "health": health, "exit_code": code})
 
 

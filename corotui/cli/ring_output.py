@@ -1,10 +1,8 @@
-"""Prints the state of a cluster, and derives the exit code from it."""
+"""Prints the state of a cluster."""
 
 import textwrap
 from collections.abc import Sequence
-from dataclasses import replace
 
-from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import lines_of
@@ -12,25 +10,18 @@ from corotui.console.render.grid import render_folded_grid
 from corotui.console.render.layout import RenderContext, plain_text, sections
 from corotui.console.render.overview import render_nodes, render_stability
 from corotui.console.render.ring import render_membership, render_quorum_services
-from corotui.monitor.health import HealthState, cluster_health
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, make_overview
-from corotui.monitor.overview.text import describe_health, describe_votes
+from corotui.monitor.overview.text import describe_votes
 from corotui.monitor.services.coverage import (
     HOW_TO_ADD,
     describe_disabled_addresses,
     describe_no_failure,
     describe_untested_clients,
 )
+from corotui.monitor.verdict.model import Verdict
 from corotui.stack.pacemaker.releases import describe_untested
-
-
-def ring_exit_code(ring: Ring) -> int:
-    """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
-    if ring.unreachable:
-        return exit_codes.UNREACHABLE
-    return exit_codes.FAILED if cluster_health(ring).has_fault else exit_codes.DONE
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Sequence[RingEvent] = ()) -> None:
@@ -38,7 +29,7 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Seq
     context = out.context(now)
     overview = make_overview(ring)
     stability = lines_of(plain_text(render_stability(ring, context)))
-    summary = textwrap.wrap(f"{cluster}: {_headline(ring, overview)}", context.width, break_on_hyphens=False)
+    summary = textwrap.wrap(f"{cluster}: {ring_summary(ring, overview.verdict)}", context.width, break_on_hyphens=False)
     for event in causes:
         summary += textwrap.wrap(_describe_cause(event), context.width, break_on_hyphens=False)
     summary += [*textwrap.wrap(describe_failover(ring, now), context.width), *describe_votes(ring), *stability]
@@ -52,16 +43,9 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Seq
     out.lines(summary, tables, lines_of(plain_text(rows).rstrip()))
 
 
-def _headline(ring: Ring, overview: Overview) -> str:
-    """The lines about the last hour follow, so an instability is repeated only if the cluster would seem healthy."""
-    if len(overview.troubles) > 1 and cluster_health(ring).state is not HealthState.HEALTHY:
-        ring = replace(ring, stability=None)
-    return ring_summary(ring)
-
-
 def _describe_untested_clients(ring: Ring, overview: Overview) -> str:
     untested = describe_untested_clients(ring)
-    if not untested or cluster_health(ring).has_fault:
+    if not untested or overview.verdict.has_fault:
         return ""
     lead = "" if overview.troubles else describe_no_failure(ring)
     return f"{lead} {untested} {HOW_TO_ADD if ring.services else ''}".strip()
@@ -81,10 +65,10 @@ def _overview_lines(ring: Ring, overview: Overview, context: RenderContext, list
     return lines_of(plain_text(sections(nodes, grid)))
 
 
-def ring_summary(ring: Ring) -> str:
+def ring_summary(ring: Ring, verdict: Verdict) -> str:
     """Describe the health, the number of members and the quorum state."""
     if not ring.any_reachable:
         return ring.silence_text
     if not ring.is_membership_known:
-        return f"{describe_health(ring)}, membership unknown"
-    return f"{describe_health(ring)}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"
+        return f"{verdict.summary}, membership unknown"
+    return f"{verdict.summary}, {ring.member_count} nodes in the cluster, {ring.quorum_text}"

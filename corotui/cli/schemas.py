@@ -11,7 +11,7 @@ from corotui.diagnosis.incidents.json_form import schema_definitions
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.observe.hanging_writes import BlindPeriod
 from corotui.engine.observe.outages import MeasuredOutage, UnobservedPeriod
-from corotui.monitor.health import HealthProblem, HealthState
+from corotui.monitor.health import HealthKind, HealthProblem, HealthState
 from corotui.monitor.json_form import json_schema
 from corotui.monitor.model import DeviceView, NodeView, event_schema
 from corotui.monitor.services.check_result import ServiceCheckResult
@@ -63,8 +63,13 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     known["$defs"]["Health"] = {
         "description": "The health of the cluster, and its reasons, most urgent first.",
         "type": "object",
-        "properties": {"state": json_schema(HealthState), "reasons": json_schema(tuple[HealthProblem, ...])},
-        "required": ["state", "reasons"],
+        "properties": {
+            "state": json_schema(HealthState),
+            "reasons": json_schema(tuple[HealthProblem, ...]),
+            "troubles": {"type": "array", "description": "The reasons in sentences.", "items": _trouble_schema()},
+            "diagnosed": {"type": "boolean", "description": "Whether it includes what only the doctor reads."},
+        },
+        "required": ["state", "reasons", "troubles", "diagnosed"],
     }
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())
@@ -75,6 +80,15 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
         if properties is not None and properties.get("event", {}).get("const") in ANSWER_EVENTS:
             properties["not_checked"] = _NOT_CHECKED
     return known
+
+
+def _trouble_schema() -> dict[str, Any]:
+    properties = {
+        "kind": json_schema(HealthKind),
+        "subjects": json_schema(tuple[str, ...]) | {"description": 'Services, nodes, links, or "cluster".'},
+        "text": {"type": "string", "description": "The wording may change."},
+    }
+    return {"type": "object", "properties": properties, "required": list(properties)}
 
 
 def _change_document() -> dict[str, Any]:

@@ -54,7 +54,7 @@ _LATE_CHOICES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class ConfVerdict:
     """The predicted result of running corosync with a file on a host."""
 
     test: int | None
@@ -83,12 +83,12 @@ class PredictedErrors:
     startup_errors: tuple[DaemonError, ...]
     """The errors that corosync reports only when the daemon starts, and that `corosync -t` does not detect."""
     assumed: tuple[str, ...]
-    """The assumptions made about host facts that were not provided, as in `Verdict.assumed`."""
+    """The assumptions made about host facts that were not provided, as in `ConfVerdict.assumed`."""
 
 
 def predict_verdict(
     document: Document, *, release: Version = DEFAULT_RELEASE, host: Host | None = None, path: str = "corosync.conf"
-) -> Verdict:
+) -> ConfVerdict:
     """Predict whether corosync accepts the file on one host, and the first error if not. Never raises.
 
     `path` is the file name to use in the daemon's messages.
@@ -109,8 +109,8 @@ def predict_verdict(
         start = predicted.startup_errors[0].exit_code
         start_message = predicted.startup_errors[0].text
     if not release.has_config_test:
-        return Verdict(None, "", start, start_message, predicted.assumed)
-    return Verdict(test, message, start, start_message, predicted.assumed)
+        return ConfVerdict(None, "", start, start_message, predicted.assumed)
+    return ConfVerdict(test, message, start, start_message, predicted.assumed)
 
 
 def predict_errors(document: Document, release: Version, host: Host | None = None) -> PredictedErrors:

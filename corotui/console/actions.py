@@ -21,7 +21,7 @@ from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind
-from corotui.monitor.overview.model import Overview
+from corotui.monitor.overview.model import EMPTY_OVERVIEW, Overview
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.stack.pacemaker.status import PacemakerStatus
 lazy from corotui.console.dialogs.move_form import MoveForm
@@ -115,7 +115,7 @@ def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
     """Return the keys of the actions, which Proxmox VE lacks. `subject` is the selected node name or `GridItem`."""
     if console.state.is_proxmox and not console.state.has_pacemaker:
         return ()
-    overview = console.overview or Overview((), (), ())
+    overview = console.overview or EMPTY_OVERVIEW
     refusal = console.refusal() if _has_pacemaker(console) else "This needs a running Pacemaker."
     if console.state.ring is None:
         refusal = "Wait until the cluster state has been read."

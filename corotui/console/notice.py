@@ -1,8 +1,9 @@
 """Keeps the message below the pane from contradicting the cluster state above it. Pure."""
 
 from corotui.cluster.phrasing import format_clock
-from corotui.monitor.health import HealthProblem, cluster_health
+from corotui.monitor.health import HealthProblem
 from corotui.monitor.model import Ring
+from corotui.monitor.verdict.decide import cluster_verdict
 
 READING_TIME = 10.0
 """Seconds for which a message stays in any case. The monitor may still be reporting the action that it is about."""
@@ -36,4 +37,4 @@ class Notice:
 
 
 def _problems_of(ring: Ring | None) -> frozenset[HealthProblem]:
-    return frozenset(() if ring is None else cluster_health(ring).problems)
+    return frozenset(() if ring is None else cluster_verdict(ring).problems)

@@ -165,7 +165,7 @@ class Session:
     def overview(self) -> Overview | None:
         """The overview of the monitored cluster, or None until the nodes have reported."""
         ring = self.state.ring
-        return None if ring is None else self._overviews.build(ring)
+        return None if ring is None else self._overviews.build(ring, self.state.diagnosed_findings)
 
     @property
     def is_saved(self) -> bool:

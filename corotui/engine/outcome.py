@@ -9,7 +9,7 @@ from corotui.engine.observe.deviations import Deviation
 from corotui.engine.observe.outages import MeasuredOutage, UnobservedPeriod
 from corotui.engine.predict.expectation import Difference
 from corotui.engine.status import RolloutStatus
-from corotui.monitor.health import ring_document
+from corotui.monitor.verdict.document import ring_document
 from corotui.stack.pacemaker.graph import Action
 lazy from corotui.monitor.model import Ring
 
@@ -65,7 +65,7 @@ class Outcome:
 
     @property
     def healthy(self) -> bool:
-        """True if the change has verified corosync. `cluster_health` also covers the services."""
+        """True if the change has verified corosync. `cluster_verdict` also covers the services."""
         return self.ring is not None and self.ring.healthy
 
     @property

@@ -3,10 +3,11 @@
 from dataclasses import field
 
 from corotui.classes import dataclass
-from corotui.monitor.health import HealthKind, HealthProblem, HealthState, cluster_health, flapping_now
+from corotui.monitor.health import HealthKind, HealthProblem, HealthState, flapping_now
 from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.pacemaker_checks.codes import SUSPENDED
 from corotui.monitor.services.check_result import CheckOutcome
+from corotui.monitor.verdict.reasons import find_reasons
 
 Symptoms = frozenset[HealthProblem]
 
@@ -28,8 +29,8 @@ def symptoms_of(ring: Ring) -> Symptoms:
     if runs_only_default_conf(ring.nodes):
         return frozenset()
     symptoms = set()
-    health = cluster_health(ring)
-    intended = {*_INTENDED, HealthKind.NO_SUCCESSOR} if health.has(*_INTENDED) else set()
+    problems = find_reasons(ring)
+    intended = {*_INTENDED, HealthKind.NO_SUCCESSOR} if any(item.kind in _INTENDED for item in problems) else set()
     flapping = flapping_now(ring)
     if flapping:  # one symptom, whether its paths are up or down at this moment
         symptoms.add(HealthProblem(HealthKind.UNSTABLE, " ".join(map(str, sorted(flapping)))))
@@ -37,9 +38,8 @@ def symptoms_of(ring: Ring) -> Symptoms:
         symptoms.add(HealthProblem(HealthKind.UNSTABLE, node=node))
     if flapping and all(summary.link in flapping or summary.connected == summary.paths for summary in ring.links):
         intended.add(HealthKind.LINK)
-    for problem in health.problems:
-        is_failure = problem.kind.state in _FAILED_STATES or problem.kind is HealthKind.PROBE_FAILED
-        if is_failure and problem.kind not in intended:
+    for problem in problems:
+        if problem.kind.state in _FAILED_STATES and problem.kind not in intended:
             symptoms.add(problem)
     for finding in ring.findings:
         if finding.code == SUSPENDED:  # everything works, but the repair is not finished

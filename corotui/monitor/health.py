@@ -1,29 +1,23 @@
-"""Decides whether a cluster is healthy, and why not. Pure.
+"""The kinds of health problems, the one table of what each means, and the problems that block a change. Pure.
 
-`ring_problems` and `pacemaker_problems` keep a reboot or a failover test from taking a node down. `cluster_health`
+`ring_problems` and `pacemaker_problems` keep a reboot or a failover test from taking a node down. The verdict
 includes both, so everything that shows the health also shows what blocks such a change.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
-from enum import StrEnum
+from enum import Flag, StrEnum, auto
 
 from corotui.classes import dataclass
-from corotui.cluster.dataclass_json import encode
-from corotui.cluster.finding import SEPARATE_RINGS, SPLIT_BRAIN, Severity
+from corotui.cluster.finding import Finding, Severity
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.json_form import to_json_form
 from corotui.monitor.links import link_states
 from corotui.monitor.membership import describe_membership_problem
 from corotui.monitor.model import NodeView, Ring
-from corotui.monitor.overview.grid import guest_rows
-from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.services.check_result import CheckOutcome, failing_services, shown_state
-from corotui.monitor.stability.text import describe_instability
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.services import ServiceState
-from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.stack.pacemaker.status import Pacemaker
 
 DEGRADED = "degraded"
 
@@ -41,23 +35,36 @@ class HealthState(StrEnum):
     AT_RISK = "at-risk"
     HEALTHY = "healthy"
 
+    @property
+    def is_fault(self) -> bool:
+        """True if something is known not to work, or a change is unfinished."""
+        return self in (HealthState.CRITICAL, HealthState.FAULTY)
+
 
 class HealthKind(StrEnum):
     """What is wrong with a cluster, most urgent first. The values appear in the journal, in JSON and in metrics."""
 
     SPLIT = "split"
+    """Several partitions have quorum."""
     NO_QUORUM = "no-quorum"
     ACTIVE_TWICE = "active-twice"
     NO_PRIMARY = "no-primary"
+    PROBE_FAILED = "probe-failed"
+    """The nodes have confirmed the failure."""
     SERVICE_DOWN = "service-down"
     WRITES_BLOCKED = "writes-blocked"
     CHECK_FAILED = "check-failed"
     GUEST_DOWN = "guest-down"
     PACEMAKER_STOPPED = "pacemaker-stopped"
     PMXCFS_FAILED = "pmxcfs-failed"
+    PARTITIONED = "partitioned"
+    """There are several partitions, of which at most one has quorum."""
     NODE_UNCLEAN = "node-unclean"
     MEMBERSHIP = "membership"
     PACEMAKER_ERROR = "pacemaker-error"
+    RESTART_LOOP = "restart-loop"
+    DIAGNOSED_ERROR = "diagnosed-error"
+    """The doctor has found an error, and no other problem is a fault."""
     NO_RESPONSE = "no-response"
     """The console shows this and all later kinds as warnings."""
     QUORUM_UNKNOWN = "quorum-unknown"
@@ -66,8 +73,6 @@ class HealthKind(StrEnum):
     GUEST_UNKNOWN = "guest-unknown"
     NOT_READ = "not-read"
     """Pacemaker has not been queried, or is electing a DC."""
-    PROBE_FAILED = "probe-failed"
-    """The fault may be on the operator's machine, so this does not count as an outage."""
     CHECK_NOT_APPROVED = "check-not-approved"
     CHECK_NOT_RUN = "check-not-run"
     CHECK_PENDING = "check-pending"
@@ -106,78 +111,93 @@ class HealthKind(StrEnum):
         return _RANKS[self]
 
     @property
+    def row(self) -> KindRow:
+        """What this kind means for the verdict."""
+        return _TABLE[self]
+
+    @property
     def state(self) -> HealthState:
         """The best state that a cluster with this problem can have."""
-        return next(state for state, kinds in _KINDS.items() if self in kinds)
+        return self.row.state
 
 
+class Failed(Flag):
+    """What has failed. A setting or a risk has none of these."""
+
+    NOTHING = 0
+    MEMBERSHIP = auto()
+    PACEMAKER = auto()
+    SERVICE = auto()
+    INSTANCE = auto()
+    OTHER = auto()
+    """Something that leaves no incident in the logs."""
+
+
+@dataclass(frozen=True, slots=True)
+class KindRow:
+    """What one kind of problem means."""
+
+    state: HealthState
+    sentence: str = ""
+    """The template for a trouble with names. Without it, the text of the problem is the sentence."""
+    noun: str = "service"
+    """What the names are."""
+    failed: Failed = Failed.NOTHING
+
+
+_CRITICAL, _FAULTY, _UNKNOWN, _DEGRADED, _AT_RISK, _HEALTHY = HealthState
 _RANKS = {kind: rank for rank, kind in enumerate(HealthKind)}
-_KINDS = {
-    HealthState.CRITICAL: (
-        HealthKind.SPLIT,
-        HealthKind.NO_QUORUM,
-        HealthKind.ACTIVE_TWICE,
-        HealthKind.NO_PRIMARY,
-        HealthKind.WRITES_BLOCKED,
-        HealthKind.CHECK_FAILED,
-        HealthKind.PACEMAKER_STOPPED,
-        HealthKind.PMXCFS_FAILED,
-        HealthKind.NODE_UNCLEAN,
-        HealthKind.PACEMAKER_ERROR,
-        HealthKind.NO_RESPONSE,
-        HealthKind.QUORUM_UNKNOWN,
-        HealthKind.COROSYNC_STOPPED,
-    ),
-    HealthState.FAULTY: (
-        HealthKind.SERVICE_DOWN,
-        HealthKind.MEMBERSHIP,
-        HealthKind.CHANGE_UNFINISHED,
-        HealthKind.NO_PACEMAKER,
-        HealthKind.LINK,
-        HealthKind.VOTES,
-        HealthKind.PMXCFS,
-        HealthKind.NO_SSH,
-    ),
-    HealthState.UNKNOWN: (
-        HealthKind.UNKNOWN,
-        HealthKind.NOT_READ,
-        HealthKind.PROBE_FAILED,
-        HealthKind.CHECK_NOT_APPROVED,
-        HealthKind.CHECK_NOT_RUN,
-        HealthKind.CHECK_PENDING,
-        HealthKind.REPLICATION_UNKNOWN,
-    ),
-    HealthState.DEGRADED: (
-        HealthKind.GUEST_DOWN,
-        HealthKind.GUEST_UNKNOWN,
-        HealthKind.MAINTENANCE,
-        HealthKind.NO_SUCCESSOR,
-        HealthKind.NODE_OFFLINE,
-        HealthKind.NODE_STANDBY,
-        HealthKind.INSTANCE_FAILED,
-        HealthKind.INSTANCE_MISSING,
-        HealthKind.STANDBY_UNFIT,
-    ),
-    HealthState.AT_RISK: (
-        HealthKind.DEVICE_FAILED,
-        HealthKind.UNMANAGED,
-        HealthKind.FENCING_OFF,
-        HealthKind.UNMONITORED,
-        HealthKind.PACEMAKER_WARNING,
-    ),
-    HealthState.HEALTHY: (
-        HealthKind.UNSTABLE,
-        HealthKind.CATCHING_UP,
-        HealthKind.SERVICE_PARTIAL,
-        HealthKind.OTHER,
-        HealthKind.FAILED_EARLIER,
-    ),
-}
-_OF_CHECKS = {
-    CheckOutcome.FAILED: (HealthKind.CHECK_FAILED, "fails"),
-    CheckOutcome.NOT_APPROVED: (HealthKind.CHECK_NOT_APPROVED, "is not approved"),
-    CheckOutcome.NOT_RUN: (HealthKind.CHECK_NOT_RUN, "could not run"),
-    CheckOutcome.PENDING: (HealthKind.CHECK_PENDING, "has no result yet"),
+_TABLE: Mapping[HealthKind, KindRow] = {
+    HealthKind.SPLIT: KindRow(_CRITICAL, failed=Failed.MEMBERSHIP),
+    HealthKind.NO_QUORUM: KindRow(_CRITICAL, failed=Failed.MEMBERSHIP),
+    HealthKind.ACTIVE_TWICE: KindRow(_CRITICAL, "{names} {is} reported as running twice", failed=Failed.INSTANCE),
+    HealthKind.NO_PRIMARY: KindRow(_CRITICAL, "{names} {has} no primary", failed=Failed.SERVICE),
+    HealthKind.PROBE_FAILED: KindRow(_CRITICAL, "{names} {is} down, and the probe fails", failed=Failed.OTHER),
+    HealthKind.SERVICE_DOWN: KindRow(_FAULTY, "{names} {is} down", failed=Failed.SERVICE),
+    HealthKind.WRITES_BLOCKED: KindRow(_CRITICAL, "writes to {names} hang", failed=Failed.INSTANCE),
+    HealthKind.CHECK_FAILED: KindRow(_CRITICAL, "the {check} of {names} {fails}", failed=Failed.OTHER),
+    HealthKind.GUEST_DOWN: KindRow(_FAULTY, "{names} {is} down", failed=Failed.SERVICE),
+    HealthKind.PACEMAKER_STOPPED: KindRow(_CRITICAL, failed=Failed.PACEMAKER),
+    HealthKind.PMXCFS_FAILED: KindRow(_CRITICAL, failed=Failed.OTHER),
+    HealthKind.PARTITIONED: KindRow(_FAULTY, "the cluster is split: {names} {is} cut off", "node", Failed.MEMBERSHIP),
+    HealthKind.NODE_UNCLEAN: KindRow(_CRITICAL, noun="node", failed=Failed.MEMBERSHIP | Failed.PACEMAKER),
+    HealthKind.MEMBERSHIP: KindRow(_FAULTY, noun="node", failed=Failed.MEMBERSHIP),
+    HealthKind.PACEMAKER_ERROR: KindRow(_CRITICAL),
+    HealthKind.RESTART_LOOP: KindRow(_FAULTY, "{daemon} keeps restarting on {names}", "node"),
+    HealthKind.DIAGNOSED_ERROR: KindRow(_FAULTY),
+    HealthKind.NO_RESPONSE: KindRow(_CRITICAL),
+    HealthKind.QUORUM_UNKNOWN: KindRow(_CRITICAL),
+    HealthKind.COROSYNC_STOPPED: KindRow(_CRITICAL, failed=Failed.MEMBERSHIP),
+    HealthKind.UNKNOWN: KindRow(_UNKNOWN, "the state of {names} is unknown"),
+    HealthKind.GUEST_UNKNOWN: KindRow(_DEGRADED, "the state of {names} is unknown"),
+    HealthKind.NOT_READ: KindRow(_UNKNOWN),
+    HealthKind.CHECK_NOT_APPROVED: KindRow(_UNKNOWN, "the {check} of {names} {is} not approved"),
+    HealthKind.CHECK_NOT_RUN: KindRow(_UNKNOWN, "the {check} of {names} could not run"),
+    HealthKind.CHECK_PENDING: KindRow(_UNKNOWN, "the {check} of {names} {has} no result yet"),
+    HealthKind.CHANGE_UNFINISHED: KindRow(_FAULTY),
+    HealthKind.MAINTENANCE: KindRow(_DEGRADED, "maintenance mode is on"),
+    HealthKind.NO_SUCCESSOR: KindRow(_DEGRADED, "{names} cannot fail over"),
+    HealthKind.NO_PACEMAKER: KindRow(_FAULTY, noun="node", failed=Failed.PACEMAKER),
+    HealthKind.NODE_OFFLINE: KindRow(_DEGRADED, noun="node", failed=Failed.PACEMAKER),
+    HealthKind.NODE_STANDBY: KindRow(_DEGRADED, noun="node"),
+    HealthKind.DEVICE_FAILED: KindRow(_AT_RISK, "{names} cannot fence", "device", Failed.INSTANCE),
+    HealthKind.INSTANCE_FAILED: KindRow(_DEGRADED, "{names} {has} a failed instance", failed=Failed.INSTANCE),
+    HealthKind.INSTANCE_MISSING: KindRow(_DEGRADED, "{names} {is} missing an instance", failed=Failed.INSTANCE),
+    HealthKind.STANDBY_UNFIT: KindRow(_DEGRADED, "{names} {has} an unfit standby", failed=Failed.INSTANCE),
+    HealthKind.REPLICATION_UNKNOWN: KindRow(_UNKNOWN, "the replication of {names} is unknown"),
+    HealthKind.UNMANAGED: KindRow(_AT_RISK, "{names} {is} unmanaged"),
+    HealthKind.LINK: KindRow(_FAULTY, "link {names} {has} paths down", "link", Failed.OTHER),
+    HealthKind.VOTES: KindRow(_FAULTY, failed=Failed.MEMBERSHIP),
+    HealthKind.PMXCFS: KindRow(_FAULTY, failed=Failed.OTHER),
+    HealthKind.NO_SSH: KindRow(_FAULTY, "no SSH to {names}", "node"),
+    HealthKind.FENCING_OFF: KindRow(_AT_RISK),
+    HealthKind.UNMONITORED: KindRow(_AT_RISK, "{names} {is} not monitored"),
+    HealthKind.PACEMAKER_WARNING: KindRow(_AT_RISK),
+    HealthKind.UNSTABLE: KindRow(_HEALTHY, "unstable: repeated failures of {names}"),
+    HealthKind.CATCHING_UP: KindRow(_HEALTHY, "a standby of {names} is catching up"),
+    HealthKind.SERVICE_PARTIAL: KindRow(_HEALTHY, "{names} {is} degraded"),
+    HealthKind.OTHER: KindRow(_HEALTHY),
+    HealthKind.FAILED_EARLIER: KindRow(_HEALTHY, "{names} failed earlier"),
 }
 
 
@@ -193,37 +213,6 @@ class HealthProblem:
     """A clause such as "node2 is not running corosync"."""
 
 
-@dataclass(frozen=True, slots=True)
-class Health:
-    """The health of a cluster."""
-
-    problems: tuple[HealthProblem, ...]
-    """The most urgent problem comes first."""
-
-    @property
-    def state(self) -> HealthState:
-        """The worst state among the problems."""
-        return next((state for state, kinds in _KINDS.items() if self.has(*kinds)), HealthState.HEALTHY)
-
-    @property
-    def has_fault(self) -> bool:
-        """True if corosync, Pacemaker or a service is known not to work, or a change is unfinished."""
-        return self.state in (HealthState.CRITICAL, HealthState.FAULTY)
-
-    @property
-    def is_working(self) -> bool:
-        """The value of `healthy` in JSON and metrics. Scripts read it directly after a start, before the election."""
-        return not self.has_fault and not self.has(HealthKind.UNKNOWN)
-
-    def has(self, *kinds: HealthKind) -> bool:
-        """True if there is a problem of one of these kinds."""
-        return any(problem.kind in kinds for problem in self.problems)
-
-    def to_json(self) -> dict[str, object]:
-        """Return the health as a JSON object."""
-        return {"state": self.state.value, "reasons": encode(self.problems)}
-
-
 UNKNOWN_STATE = HealthProblem(HealthKind.UNKNOWN, text="Pacemaker does not report the state of its resources")
 
 
@@ -235,45 +224,20 @@ def describe_problems(problems: Sequence[HealthProblem]) -> str:
     return "; ".join(texts)
 
 
-def ring_document(ring: Ring) -> dict[str, object]:
-    """Return the cluster state and its health as a JSON object."""
-    health = cluster_health(ring)
-    return {
-        "healthy": health.is_working,
-        "health": health.to_json(),
-        "quorate": ring.quorate,
-        "expected": ring.expected_count,
-        "members": list(ring.members),
-        "nodes": [node.to_json() for node in ring.nodes],
-        "pacemaker": _pacemaker_document(ring),
-        "checks": to_json_form(ring.checks),
-        "stability": to_json_form(ring.stability),
-        "change": ring.change.to_json() if ring.change else None,
-        "findings": [finding.to_json() for finding in ring.findings],
-    }
+def worst_state(problems: Sequence[HealthProblem]) -> HealthState:
+    """Return the state of a cluster with these problems."""
+    states = {problem.kind.state for problem in problems}
+    return next((state for state in HealthState if state in states), HealthState.HEALTHY)
 
 
-def _pacemaker_document(ring: Ring) -> dict[str, object] | None:
-    """A service whose check fails is down here too, as in the overview and the metrics."""
-    if ring.pacemaker is None:
-        return None
-    document = ring.pacemaker.to_json()
-    if failing := failing_services(ring.checks):
-        document["services"] = [item.to_json() | {"state": shown_state(item, failing).value} for item in ring.services]
-    return document
+def first_finding(ring: Ring) -> Finding | None:
+    """Return the most severe error or warning."""
+    return next((item for item in ring.findings if item.severity in (Severity.ERROR, Severity.WARNING)), None)
 
 
-def cluster_health(ring: Ring) -> Health:
-    """Return the health of corosync, Pacemaker and the services."""
-    problems = [*_cluster_problems(ring), *_corosync_problems(ring), *_guest_problems(ring), *_client_problems(ring)]
-    state = ring.pacemaker
-    if state is not None:
-        problems += [*pacemaker_problems(state), *_daemon_problems(ring, state), *_service_problems(state)]
-        problems += _fencing_problems(state)
-    elif any(view.has_pacemaker and view.running for view in ring.nodes):
-        problems.append(HealthProblem(HealthKind.NOT_READ, text="the services have not been read"))
-    problems += _unlisted_problems(ring, Health(tuple(problems)).state)
-    return Health(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.kind.rank)))
+def describe_first_finding(ring: Ring) -> str:
+    finding = first_finding(ring)
+    return finding.what.rstrip(".") if finding else "corosync is not healthy"
 
 
 def has_recurring_fault(ring: Ring) -> bool:
@@ -313,7 +277,7 @@ def ring_problems(ring: Ring, expected: ExpectedRing) -> list[HealthProblem]:
             problems += _link_problems(view)
             problems += _vote_problems(view, expected)
     if not problems and not ring.healthy:
-        problems.append(HealthProblem(HealthKind.MEMBERSHIP, text=_first_finding(ring)))
+        problems.append(HealthProblem(HealthKind.MEMBERSHIP, text=describe_first_finding(ring)))
     if ring.pmxcfs_severity is not Severity.OK:
         problems.append(HealthProblem(HealthKind.PMXCFS, text="/etc/pve is not writable and current on all nodes"))
     return problems
@@ -333,11 +297,6 @@ def _vote_problems(view: NodeView, expected: ExpectedRing) -> Iterator[HealthPro
     elif view.total_votes is not None and view.total_votes < (expected.total_votes or 0):
         text = f"{view.name} counts {view.total_votes} of {expected.total_votes} votes"
         yield HealthProblem(HealthKind.VOTES, node=view.name, text=text)
-
-
-def _first_finding(ring: Ring) -> str:
-    findings = [finding.what for finding in ring.findings if finding.severity in (Severity.ERROR, Severity.WARNING)]
-    return findings[0].rstrip(".") if findings else "corosync is not healthy"
 
 
 def pacemaker_problems(state: Pacemaker) -> list[HealthProblem]:
@@ -405,133 +364,7 @@ def _hosts(resource: Resource, state: Pacemaker) -> list[str]:
     return [hosts[node] for node in resource.nodes if node in hosts]
 
 
-# The other reasons
-
-
-def _cluster_problems(ring: Ring) -> Iterator[HealthProblem]:
-    if not ring.any_reachable:
-        yield HealthProblem(HealthKind.NO_RESPONSE, text=ring.silence_text)
-    elif not ring.is_quorum_known:
-        yield HealthProblem(HealthKind.QUORUM_UNKNOWN, text="quorum is unknown")
-    elif not ring.quorate and any(view.reachable and view.running for view in ring.nodes):
-        yield HealthProblem(HealthKind.NO_QUORUM, text="no quorum")
-    elif not ring.quorate:
-        yield HealthProblem(HealthKind.COROSYNC_STOPPED, text="corosync is stopped")
-    if any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings):
-        yield HealthProblem(HealthKind.SPLIT, text="the cluster is split")
-    if ring.pmxcfs_severity is Severity.ERROR:
-        yield HealthProblem(HealthKind.PMXCFS_FAILED, text="/etc/pve is not working")
-    unreachable = ring.unreachable
-    for view in ring.nodes:
-        if view.name in unreachable:
-            text = f"sudo refuses on {view.name}" if view.sudo_advice else f"no SSH to {view.name}"
-            yield HealthProblem(HealthKind.NO_SSH, node=view.name, text=text)
-    if ring.change is not None:
-        yield HealthProblem(HealthKind.CHANGE_UNFINISHED, text=ring.change.summary)
-    if ring.stability is not None and ring.stability.is_unstable:
-        yield HealthProblem(HealthKind.UNSTABLE, text=f"unstable: {describe_instability(ring.stability)}")
-
-
-def _corosync_problems(ring: Ring) -> list[HealthProblem]:
-    """Unlike a change, monitoring does not need SSH access to the members in `Ring.unchecked`."""
-    expected = ring.expected or ExpectedRing(())
-    if ring.is_quorum_unread and not any(view.is_quorum_known for view in ring.nodes):
-        return []
-    checked = tuple(name for name in expected.nodes if name not in ring.unchecked)
-    return ring_problems(ring, replace(expected, nodes=checked))
-
-
-def _guest_problems(ring: Ring) -> Iterator[HealthProblem]:
-    if ring.ha is None:
-        return
-    if not ring.ha.is_current:
-        yield HealthProblem(HealthKind.NOT_READ, text="the status of Proxmox HA is unreadable or out of date")
-    for row in guest_rows(ring.ha, overview_nodes(ring)):
-        if row.state is ServiceState.DOWN:
-            yield HealthProblem(HealthKind.GUEST_DOWN, row.name, text=f"{row.name} is down")
-        elif row.state is ServiceState.UNKNOWN:
-            yield HealthProblem(HealthKind.GUEST_UNKNOWN, row.name, text=f"the state of {row.name} is unknown")
-
-
-def _client_problems(ring: Ring) -> Iterator[HealthProblem]:
-    for service, attempt in ring.clients.items():
-        if attempt.is_outage:
-            yield HealthProblem(HealthKind.PROBE_FAILED, service, text=f"the probe of {service} fails")
-    for result in ring.checks:
-        if result.outcome in _OF_CHECKS:
-            kind, predicate = _OF_CHECKS[result.outcome]
-            yield HealthProblem(kind, result.service, text=f"the check of {result.service} {predicate}")
-
-
-def _daemon_problems(ring: Ring, state: Pacemaker) -> Iterator[HealthProblem]:
-    if state.standing is PacemakerStatus.STARTING:
-        yield HealthProblem(HealthKind.NOT_READ, text="Pacemaker has not elected a DC yet")
-    elif state.standing is PacemakerStatus.STOPPED:
-        yield HealthProblem(HealthKind.PACEMAKER_STOPPED, text="Pacemaker is stopped")
-    elif state.is_unread:
-        yield UNKNOWN_STATE
-    for name in ring.members_without_pacemaker:
-        yield HealthProblem(HealthKind.NO_PACEMAKER, node=name, text=f"Pacemaker is offline on {name}")
-
-
-def _service_problems(state: Pacemaker) -> Iterator[HealthProblem]:
-    failed = {failure.resource for failure in state.failures}
-    holds = state.holds_on_online_nodes
-    for service in state.services:
-        name = service.name
-        if service.lacks_primary:
-            server = "member" if service.main.has_members else "primary"
-            yield HealthProblem(HealthKind.NO_PRIMARY, name, text=f"clients cannot reach a {server} of {name}")
-        if service.lacks_successor:
-            yield HealthProblem(HealthKind.NO_SUCCESSOR, name, text=f"no other node could take over {name}")
-        elif service.state is ServiceState.DEGRADED:
-            yield HealthProblem(HealthKind.SERVICE_PARTIAL, name, text=f"a part of {name} is not running")
-        is_managed = all(item.managed or item.blocked or not item.nodes for item in service.resources)
-        if service.is_working and not is_managed and not state.maintenance:
-            yield HealthProblem(HealthKind.UNMANAGED, name, text=f"{name} is unmanaged")
-    for resource in state.resources:
-        name = resource.name
-        is_twice = resource.is_active_twice or resource.is_split
-        if is_twice and not (resource.is_fence_device or resource.is_implicit):
-            yield HealthProblem(HealthKind.ACTIVE_TWICE, name, text=f"Pacemaker reports {name} as running twice")
-        for node, replica in resource.replicas.items():
-            if replica.is_unanswered:
-                yield HealthProblem(HealthKind.REPLICATION_UNKNOWN, name, node, replica.describe(f"{name} on {node}"))
-        for ban in holds:
-            if ban.resource in (name, *resource.parents):
-                text = f"{name} is kept off {ban.node} for a repair"
-                yield HealthProblem(HealthKind.INSTANCE_MISSING, name, ban.node, text)
-        if resource.blocks_writes:
-            yield HealthProblem(HealthKind.WRITES_BLOCKED, name, text=f"writes to {name} hang")
-        if name in failed:
-            yield HealthProblem(HealthKind.FAILED_EARLIER, name, text=f"{name} failed earlier")
-    for name in state.unmonitored:
-        yield HealthProblem(HealthKind.UNMONITORED, name, text=f"{name} is not monitored")
-
-
 def device_problems(state: Pacemaker | None) -> list[HealthProblem]:
     """Return the fence devices that have failed. Only a new failure halts a reboot."""
     devices = state.failed_devices if state else []
     return [HealthProblem(HealthKind.DEVICE_FAILED, item.name, text=f"{item.name} cannot fence") for item in devices]
-
-
-def _fencing_problems(state: Pacemaker) -> Iterator[HealthProblem]:
-    for node in state.nodes:
-        if node.unclean:
-            text = f"{node.name} has not been fenced" if state.fences else f"{node.name} is unclean in Pacemaker"
-            yield HealthProblem(HealthKind.NODE_UNCLEAN, node=node.name, text=text)
-    yield from device_problems(state)
-    if state.unfenced_data:
-        yield HealthProblem(HealthKind.FENCING_OFF, text="fencing is disabled")
-
-
-def _unlisted_problems(ring: Ring, state: HealthState) -> Iterator[HealthProblem]:
-    """Yield the worst finding if it is more severe than the `state` that the other problems give."""
-    if ring.pacemaker_severity is Severity.ERROR and state is not HealthState.CRITICAL:
-        yield HealthProblem(HealthKind.PACEMAKER_ERROR, text=_first_finding(ring))
-    elif state is not HealthState.HEALTHY:
-        return
-    elif ring.pacemaker_severity is Severity.WARNING:
-        yield HealthProblem(HealthKind.PACEMAKER_WARNING, text=_first_finding(ring))
-    elif any(finding.severity in (Severity.ERROR, Severity.WARNING) for finding in ring.findings):
-        yield HealthProblem(HealthKind.OTHER, text=_first_finding(ring))

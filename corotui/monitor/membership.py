@@ -234,6 +234,16 @@ def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
     return tuple(sorted(parts, key=lambda part: (-len(part.reporters), -len(part.members), part.reporters)))
 
 
+def split_off(ring: Ring) -> list[str]:
+    """Return the nodes that form partitions beside the main one. A node that is alone counts as lost instead."""
+    parts = () if ring.healthy else partitions(ring.nodes)
+    if not parts:
+        return []
+    main = set(ring.members or parts[0].members)
+    others = {name for part in parts if part.members[1:] and main.isdisjoint(part.members) for name in part.members}
+    return [view.name for view in ring.nodes if view.name in others]
+
+
 def unreachable_majority(views: Sequence[NodeView], responding: Sequence[NodeView]) -> tuple[str, ...]:
     """Return the unreachable nodes if together they could have quorum; otherwise an empty tuple.
 

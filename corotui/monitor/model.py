@@ -14,7 +14,7 @@ from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource, Wording
 from corotui.monitor.events.text import current_wording
 from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
-from corotui.monitor.services.check_result import ServiceCheckResult
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.stability.model import NodeLoad, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
@@ -265,7 +265,7 @@ class Ring:
     """The cluster state, merged from the views of all nodes."""
 
     healthy: bool
-    """Whether corosync is fully operational. For the whole cluster, see `cluster_health`.
+    """Whether corosync is fully operational. For the whole cluster, see `cluster_verdict`.
 
     All nodes except `unchecked` respond, have quorum, and report the same ring ID and exactly the expected members and
     votes (including those of a quorum device). Every link is connected at both ends.
@@ -307,6 +307,13 @@ class Ring:
     """The results of the probes of the started services, by service."""
     checks: tuple[ServiceCheckResult, ...] = ()
     """The results of the operator's checks. A service that is not started has none."""
+
+    @property
+    def failing_services(self) -> frozenset[str]:
+        """The services that every view shows as down, although Pacemaker has started them."""
+        checked = {result.service for result in self.checks if result.outcome is CheckOutcome.FAILED}
+        probed = {service for service, attempt in self.clients.items() if attempt.is_outage}
+        return frozenset(checked | probed)
 
     @property
     def is_left_in_maintenance(self) -> bool:

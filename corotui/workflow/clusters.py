@@ -16,10 +16,10 @@ from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.hosts import LOCALHOST
 from corotui.errors import CorotuiError, RefusedError, known_errors
-from corotui.monitor.health import HealthState, cluster_health, ring_document
 from corotui.monitor.model import Ring, runs_only_default_conf
-from corotui.monitor.overview.text import describe_health
 from corotui.monitor.ready import Need, ring_need
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
 from corotui.setup.source.versions import UpgradeOffer, query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
@@ -48,15 +48,12 @@ class ClusterOverview:
 
     @property
     def severity(self) -> Severity:
-        """ERROR if the cluster query failed or the cluster's state is critical; WARNING for other problems."""
+        """That of the verdict, or ERROR if the cluster query failed."""
         if self.error is not None:
             return Severity.ERROR
         if self.ring is None:
             return Severity.INFO
-        state = cluster_health(self.ring).state
-        if state is HealthState.CRITICAL:
-            return Severity.ERROR
-        return Severity.OK if state is HealthState.HEALTHY else Severity.WARNING
+        return cluster_verdict(self.ring).severity
 
     @property
     def need(self) -> Need | None:
@@ -76,12 +73,9 @@ class ClusterOverview:
             return "corosync is not running"
         if runs_only_default_conf(self.ring.nodes):
             return "not formed yet"
-        if self.ring.is_operational:
-            state = describe_health(self.ring)
-        elif self.ring.quorate:
-            state = f"quorate, {describe_health(self.ring)}"
-        else:
-            state = self.ring.quorum_text
+        state = cluster_verdict(self.ring).summary
+        if self.ring.quorate and not self.ring.is_operational:
+            state = f"quorate, {state}"
         pacemaker = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""
         if self.ring.pacemaker and self.ring.pacemaker.cib_problem:
             pacemaker += " (the CIB could not be read)"
@@ -146,7 +140,7 @@ async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> C
         try:
             workflow.load(evaluate=False)
             name = workflow.state.cluster.name
-            ring = await workflow.status.query(probes=True) if workflow.state.nodes else None
+            ring = await workflow.status.query_all() if workflow.state.nodes else None
             notes = await _upgrade_notes(workflow) if on_disk and ring is not None else ()
         finally:
             await workflow.close()

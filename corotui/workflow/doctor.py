@@ -17,7 +17,9 @@ from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
-from corotui.monitor.health import Health
+from corotui.monitor.model import Ring
+from corotui.monitor.verdict.decide import cluster_verdict, saved_verdict
+from corotui.monitor.verdict.model import Verdict
 from corotui.ssh.fanout import Shells
 from corotui.workflow.examiner import Examiner
 from corotui.workflow.failed_fixes import record_failed_fix
@@ -41,8 +43,8 @@ class Doctor(Operations):
     directory: Directory
     shells: NodeShells
     local: LocalState
-    health: Health | None = field(default=None, init=False)
-    """The health of the cluster in the last complete diagnosis."""
+    _ring: Ring | None = field(default=None, init=False)
+    """The state that the last complete diagnosis has seen."""
     guidance: Guidance = field(default=NO_GUIDANCE, init=False)
     """The outage and the next step for the findings in `state.doctor`."""
     shown: Diagnosis | None = field(default=None, init=False)
@@ -70,6 +72,12 @@ class Doctor(Operations):
             self.local.refresh_if_changed()
             await self.examiner.diagnose(await self.shells.opening(), period, is_urgent=is_urgent)
 
+    def verdict(self, findings: Sequence[Finding]) -> Verdict:
+        """Return the verdict with the findings of the last diagnosis, to which the caller may have added some."""
+        return (
+            saved_verdict(findings, is_complete=False) if self._ring is None else cluster_verdict(self._ring, findings)
+        )
+
     def show_latest(self) -> bool:
         """Take the monitor's diagnosis as the result, if it is newer than the doctor's. Return True if it is."""
         latest = self.state.diagnosis
@@ -88,7 +96,7 @@ class Doctor(Operations):
         self.shown = diagnosis
         self.guidance = diagnosis.guidance
         if diagnosis.is_complete:
-            self.health = diagnosis.health
+            self._ring = diagnosis.ring
         shown = self.state.diagnosis
         if diagnosis.replaces(shown, self.state.ring):
             shown = diagnosis

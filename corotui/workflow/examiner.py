@@ -13,7 +13,7 @@ from corotui.cluster.finding import PEERS_NOT_CHECKED, Severity
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.operator_commands import CommandKind, commands_in, unapproved_findings
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.doctor.advise.health import diagnosed_ring
+from corotui.diagnosis.doctor.advise.diagnosed_ring import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case, OwnRecords
 from corotui.diagnosis.doctor.checks.dead_nodes import pacemaker_names
 from corotui.diagnosis.doctor.collect.gather import EvidenceQueries
@@ -33,6 +33,7 @@ from corotui.monitor.expected import names_from_conf
 from corotui.monitor.history.store import recent_past, replication_history
 from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.monitor.services.checks import check_findings, check_services
+from corotui.monitor.services.query import query_ha
 from corotui.monitor.stability.model import RECENT
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
@@ -139,7 +140,7 @@ class Examiner(Operations):
         forget_solved(self.directory, assessment.with_failed_fixes, [node.name for node in nodes if not node.reachable])
         names = pacemaker_names(case.context)
         forget_declarations(self.directory, [names[node.name] for node in nodes if node.reachable])
-        diagnosis = replace(early, findings=assessment.findings, health=assessment.health, guidance=assessment.guidance)
+        diagnosis = replace(early, findings=assessment.findings, guidance=assessment.guidance)
         diagnosis = replace(
             diagnosis, is_complete=True, ring=assessment.ring, incidents=incident_extents(case.incidents)
         )
@@ -187,7 +188,8 @@ class Examiner(Operations):
         found = await self._with_checks(found, shells)
         assert found.case is not None
         records = self._read_records(found)
-        return replace(found.case, now=time.time(), records=records), preliminary(found, records)
+        ha = await query_ha(found.case.context.ring, partial(_shell_of, shells))
+        return replace(found.case, now=time.time(), records=records, ha=ha), preliminary(found, records)
 
     async def _with_checks(self, found: Examination, shells: Shells) -> Examination:
         """Return the examination with the results of the services' checks."""
@@ -196,15 +198,11 @@ class Examiner(Operations):
         services = self.state.cluster.services
         if not any(service.check for service in services):
             return found
-
-        async def shell(node: str) -> Shell:
-            return shells.shell(node)
-
         if self.agents is Agents.NONE and self.state.ring is not None:
             results = self.state.ring.checks  # an automatic diagnosis must not add to the load of a hung service
         else:
             approved = partial(is_approved, self.directory.path)
-            results = await check_services(diagnosed_ring(context, ()), services, approved, shell)
+            results = await check_services(diagnosed_ring(context, ()), services, approved, partial(_shell_of, shells))
         holder = next((node for node in context.nodes if node.pacemaker), context.nodes[0])
         nodes = tuple(replace(node, checks=results) if node is holder else node for node in context.nodes)
         case = replace(found.case, context=replace(context, nodes=nodes))
@@ -265,6 +263,10 @@ class Examiner(Operations):
                 self.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
         for item in report.unread:
             self.report(Note(text=f"{unread_text(item)}.", node=item.node))
+
+
+async def _shell_of(shells: Shells, node: str) -> Shell:
+    return shells.shell(node)
 
 
 def _keys_in_use(found: Examination) -> set[str]:

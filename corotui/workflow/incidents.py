@@ -61,7 +61,7 @@ class Incidents(Operations):
             nonlocal present
             # A hung daemon must not keep the logs from the operator.
             with suppress(CorotuiError, TimeoutError):
-                present = present_of(await asyncio.wait_for(state, _STATE_TIMEOUT), time.time())
+                present = present_of(await asyncio.wait_for(state, _STATE_TIMEOUT), time.time(), report.incidents)
             return focus(report, present)
 
         async with self.store.busy(_READING), QueryBatch() as batch:

@@ -20,6 +20,7 @@ from corotui.memory import release_memory
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.changes.record import newest_record
 from corotui.monitor.events.kinds import EventSource
+from corotui.monitor.events.outages import OutageTracker
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.fill import fill_last_gap
@@ -29,7 +30,6 @@ from corotui.monitor.journal_stream import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.services.check_result import failing_services
 from corotui.monitor.services.checks import CheckTracker, CheckWatch
 from corotui.monitor.services.probes import ProbeWatch
 from corotui.monitor.services.query import OpenShell
@@ -68,6 +68,7 @@ class WatchedRing(Operations):
     diagnoses_unasked: bool = field(default=False, init=False)
     """True if a symptom starts a diagnosis in the background."""
     _check_events: CheckTracker = field(default_factory=CheckTracker, init=False)
+    _outage_events: OutageTracker = field(default_factory=OutageTracker, init=False)
 
     @cached_property
     def _bugs(self) -> BugLog:
@@ -105,18 +106,20 @@ class WatchedRing(Operations):
     async def _with_checks(
         self, changes: AsyncGenerator[Ring | RingEvent], shell: OpenShell, stability: StabilityWatch
     ) -> AsyncGenerator[Ring | RingEvent]:
-        """Yield the changes with the results of the services' checks, and the events of those."""
+        """Yield the changes with the results of the services' checks and probes, and the events of those."""
         approved = partial(is_approved, self.directory.path)
         checks = CheckWatch(self.state.cluster.services, approved, shell, self._bugs)
-        async with aclosing(changes), aclosing(checks):
+        probes = ProbeWatch(self.state.cluster.services, shell, self._bugs)
+        async with aclosing(changes), aclosing(checks), aclosing(probes):
             async for change in changes:
                 if isinstance(change, RingEvent):
                     yield change
                     continue
-                ring = checks.added_to(change)
-                stability.note_failing(failing_services(ring.checks))
+                ring = probes.added_to(checks.added_to(change))
+                stability.note_failing(ring.failing_services)
                 yield ring
-                for event in self._check_events.update(ring, time.time()):
+                now = time.time()
+                for event in (*self._check_events.update(ring, now), *self._outage_events.update(ring, now)):
                     yield event
 
     async def _changes(
@@ -160,14 +163,12 @@ class WatchedRing(Operations):
             recorder if record else disabled as record_change,
             filling as fill_gap_since,
             aclosing(changes),
-            aclosing(ProbeWatch(self.state.cluster.services, connections.shell, self._bugs)) as probes,
         ):
             async for seen in changes:
                 change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late.until else seen
                 if not (isinstance(change, Ring) and runs_only_default_conf(change.nodes)):
                     record_change(change)  # the history begins with the cluster
                 if isinstance(change, Ring):
-                    change = probes.added_to(change)
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
                         change = unfinished.added_to(change)
                         if record and self.state.interrupted and change.change is None:

@@ -448,6 +448,12 @@ class WorkflowState:
         return self.diagnosis
 
     @property
+    def diagnosed_findings(self) -> tuple[Finding, ...] | None:
+        """The findings that count for the verdict; None without a complete diagnosis of the present state."""
+        diagnosis = self.current_diagnosis
+        return diagnosis.findings if diagnosis is not None and diagnosis.is_complete else None
+
+    @property
     def has_planned_symptoms(self) -> bool:
         """True during a change, whose symptoms may be planned and pass quickly."""
         return self.reboot is not None or (self.progress is not None and self.progress.running)

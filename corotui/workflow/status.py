@@ -18,7 +18,7 @@ from corotui.monitor.services.checks import check_services, with_checks
 from corotui.monitor.services.probes import try_services, with_attempts
 from corotui.monitor.services.query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import read_ring_logs, stability_of
-from corotui.monitor.stability.model import RingPast
+from corotui.monitor.stability.model import RECENT, RingPast
 from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
@@ -35,14 +35,18 @@ class StatusQuery(Operations):
     directory: Directory
     shells: NodeShells
 
+    async def query_all(self) -> Ring:
+        """Query all that the verdict and the overview need. `status` in every format and the cluster list do this."""
+        return await self.query(for_overview=True, look_back=RECENT, probes=True)
+
     async def query(
         self, *, for_overview: bool = False, look_back: float = 0.0, probes: bool = False, checks: bool = False
     ) -> Ring:
         """Query the cluster state on all nodes once. An unreachable node is reported with its error.
 
-        `for_overview` also queries blocked actions and the guests of Proxmox HA. With `look_back`, corosync's
-        log of that many seconds is read in the same round trip, for the stability. `probes` runs the probes and the
-        checks of the services, and `checks` only their checks.
+        `for_overview` also queries blocked actions. With `look_back`, corosync's log of that many seconds is read in
+        the same round trip, for the stability. `probes` runs the probes and the checks of the services, and `checks`
+        only their checks.
         """
         async with self.store.busy("querying the cluster"):
             shells = await self.shells.open()
@@ -64,7 +68,7 @@ class StatusQuery(Operations):
             if for_overview:
                 scheduler = await query_blocked(pacemaker, cib, connections.shell)
                 ring = replace(ring, scheduler=scheduler, operations=timed_operations(pacemaker, cib))
-                ring = replace(ring, ha=await query_ha(ring, connections.shell))
+            ring = replace(ring, ha=await query_ha(ring, connections.shell))
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             notes = [*missed_change_findings(self.directory), *missing_fencer(ring)]
             ring = replace(ring, findings=by_severity([*ring.findings, *notes]))

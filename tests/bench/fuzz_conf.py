@@ -21,7 +21,7 @@ from pathlib import Path
 
 from corotui.conf.document import parse
 from corotui.conf.syntax import to_display
-from corotui.conf.verdict import Verdict, predict_verdict
+from corotui.conf.verdict import ConfVerdict, predict_verdict
 from corotui.conf.version import Version, parse_version
 from tests.bench.conf_grower import Grower
 from tests.support.conf_samples import HOST
@@ -189,7 +189,7 @@ def start_all(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespac
 def fuzz(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespace) -> dict[str, object]:
     """Compare predictions with `corosync -t` for each file, and return the summary."""
 
-    def predict(data: bytes) -> Verdict:
+    def predict(data: bytes) -> ConfVerdict:
         return predict_verdict(parse(data), release=parse_version(options.corosync), host=HOST)
 
     codes: Counter[int] = Counter()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import doctor_fix, exit_codes
-from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
+from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.cluster.basis import SEEN
@@ -25,6 +25,7 @@ from corotui.engine.record.journal import Journal, RunState
 from corotui.errors import UsageError
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
+from corotui.monitor.verdict.decide import saved_verdict
 from corotui.workflow.doctor import Doctor
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
@@ -103,7 +104,7 @@ def test_node_option_without_fix_is_usage_error(capsys: pytest.CaptureFixture[st
     ],
 )
 def test_exit_code_reflects_worst_finding(findings: tuple[Finding, ...], code: int) -> None:
-    assert diagnosis_exit_code(findings) == code
+    assert saved_verdict(findings).exit_code == code
 
 
 @dataclass

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.status import CheckState, check_line, check_state
+from corotui.cli.commands.status import check_line
 from corotui.cli.output import Output
 from corotui.cli.ring_output import print_ring
 from corotui.cluster.model import Node
@@ -18,6 +18,8 @@ from corotui.monitor.model import ErrorReason, NodeView, Ring
 from corotui.monitor.node_report import ERROR_TEXTS
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.model import CheckState
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.status import Failure
 from tests.support import overviews
@@ -64,7 +66,7 @@ UNREACHABLE = [node_view(name, reachable=False) for name in EXPECTED[1:]]
     ],
 )
 def test_status_check_prints_monitoring_plugin_state_and_performance_data(state: Ring, name: str) -> None:
-    assert check_state(state).name == name
+    assert cluster_verdict(state).check_state.name == name
     line = check_line("db", state)
     assert line.startswith(f"COROSYNC {name} - db: ")
     text, separator, data = line.partition(" | ")
@@ -110,7 +112,7 @@ def test_status_check_reports_an_internal_error_as_unknown(
     def fail(_: object) -> CheckState:
         raise ZeroDivisionError("division by zero")
 
-    monkeypatch.setattr("corotui.cli.commands.status.check_state", fail)
+    monkeypatch.setattr("corotui.cli.commands.status.cluster_verdict", fail)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     for _ in range(2):  # monitoring repeats the check, which must not create more files
         run("status", "--check", no_sshd, code=3)

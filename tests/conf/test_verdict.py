@@ -9,7 +9,7 @@ from corotui.conf.check import check
 from corotui.conf.document import parse
 from corotui.conf.host import Host
 from corotui.conf.severity import Severity
-from corotui.conf.verdict import Verdict, predict_verdict
+from corotui.conf.verdict import ConfVerdict, predict_verdict
 from corotui.conf.version import parse_version
 from tests.support import next_release
 from tests.support.conf_samples import HOST as MACHINE
@@ -45,7 +45,7 @@ def test_prediction_matches_all_recorded_daemon_results() -> None:
     assert seen == 1209
 
 
-def verdict(data: bytes, release: str = "3.1.7", host: Host | None = None) -> Verdict:
+def verdict(data: bytes, release: str = "3.1.7", host: Host | None = None) -> ConfVerdict:
     return predict_verdict(parse(data), release=parse_version(release), host=host)
 
 

@@ -16,19 +16,18 @@ from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.overview import stale_services_time
-from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
 from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.monitor.health import Health, HealthKind, HealthProblem, cluster_health
-from corotui.monitor.overview.client_impact import describe_impact
+from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.scheduler_output import Inspection
@@ -295,7 +294,7 @@ async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
 
 async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() -> None:
     state = overviews.with_services(replace(DB, managed=False), POWER, maintenance=True)
-    impact = describe_impact(state.ring, cluster_health(state.ring), has_pacemaker=True, has_outage=False)
+    impact = cluster_verdict(state.ring).effect
     async with console(state) as ui:
         assert "does not monitor pgsql" in impact
         assert impact in " ".join(ui.text.split())
@@ -354,8 +353,8 @@ async def test_doctor_offers_a_retry_after_a_manual_step() -> None:
 
 
 async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too() -> None:
-    health = Health((HealthProblem(HealthKind.SERVICE_DOWN, "pgsql"),))
-    async with console(diagnosed(overviews.database(), health=health)) as ui:
+    closed = replace(console_states.FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
+    async with console(diagnosed(overviews.database(), closed)) as ui:
         assert any(line.split()[1:2] == ["pgsql"] and "down" in line.split() for line in ui.lines)
 
 
@@ -391,7 +390,7 @@ async def test_outdated_diagnosis_offers_no_step() -> None:
 
 def test_header_shows_an_outage_that_only_the_doctor_has_seen() -> None:
     closed = replace(console_states.FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
-    state = diagnosed(overviews.database(), closed, health=with_outages(Health(()), [closed]))
+    state = diagnosed(overviews.database(), closed)
     assert {name for _, name in render_header(state, RenderContext(80, NOW)).pieces} == {"alarm"}
 
 

@@ -6,7 +6,8 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact
 from corotui.engine.predict.resets import ChangeContext, with_resets
 from corotui.engine.predict.votes import quorum_during_stops
-from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.health import HealthKind
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.ring_outputs import ring_with_unread
 
 NAMES = ("node1", "node2", "node3")
@@ -14,12 +15,12 @@ NAMES = ("node1", "node2", "node3")
 
 def test_another_member_answers_for_the_partition():
     ring = ring_with_unread("node1", "node3")
-    assert (ring.healthy, ring.findings, cluster_health(ring).problems) == (True, (), ())
+    assert (ring.healthy, ring.findings, cluster_verdict(ring).problems) == (True, (), ())
 
 
 def test_quorum_is_unknown_if_no_member_has_reported_it():
     ring = ring_with_unread(*NAMES)
-    assert [problem.kind for problem in cluster_health(ring).problems] == [HealthKind.QUORUM_UNKNOWN]
+    assert [problem.kind for problem in cluster_verdict(ring).problems] == [HealthKind.QUORUM_UNKNOWN]
 
 
 @pytest.mark.parametrize(("stopped", "is_lost"), [(["node1"], False), (["node1", "node2"], True)])

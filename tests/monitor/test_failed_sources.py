@@ -10,9 +10,10 @@ import pytest
 from corotui.cluster.model import Node
 from corotui.errors import AuthenticationError, CorotuiError
 from corotui.monitor import journal_stream, stream
-from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.health import HealthKind
 from corotui.monitor.node_report import NodeReport, make_view, parse_report
 from corotui.monitor.overview.nodes import NodeCondition, overview_nodes
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import OutputSection
 from corotui.ssh.shell import Shell
@@ -38,7 +39,7 @@ def test_daemon_that_listens_but_rejects_its_tools_is_not_stopped() -> None:
 
 
 def test_quorum_is_unknown_if_all_daemons_reject_their_tools() -> None:
-    health = cluster_health(ring(*(make_view(rejected(name), {}) for name in EXPECTED)))
+    health = cluster_verdict(ring(*(make_view(rejected(name), {}) for name in EXPECTED)))
     assert health.has(HealthKind.QUORUM_UNKNOWN)
     assert not health.has(HealthKind.NO_QUORUM, HealthKind.COROSYNC_STOPPED)
 

@@ -8,11 +8,9 @@ from pathlib import Path
 import pytest
 
 import corotui
-from corotui.cli.commands.status import CheckState, check_state
 from corotui.cli.exporter.series import ring_metrics
 from corotui.cli.outcome import print_outcome
 from corotui.cli.output import Output
-from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.basis import SEEN
 from corotui.cluster.dataclass_json import decode
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
@@ -25,19 +23,10 @@ from corotui.engine.status import RolloutStatus
 from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.health import (
-    HealthKind,
-    HealthProblem,
-    HealthState,
-    cluster_health,
-    pacemaker_problems,
-    ring_document,
-    ring_problems,
-)
+from corotui.monitor.health import HealthKind, HealthProblem, HealthState, pacemaker_problems, ring_problems
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, DeviceView, LinkView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
-from corotui.monitor.overview.text import describe_health, describe_trouble
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.proxmox.ha import HaGuest, HaStatus
@@ -45,6 +34,9 @@ from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResu
 from corotui.monitor.services.checks import with_checks
 from corotui.monitor.services.probes import with_attempts
 from corotui.monitor.stability.text import describe_counts
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.agents import holds_data
@@ -186,14 +178,14 @@ def assert_shown(ring: Ring, kind: HealthKind) -> None:
     metrics = {metric.name: metric.samples for metric in ring_metrics("db", ring, now=NOW)}
     assert kind in [sample.labels["kind"] for sample in metrics["ha_cluster_health_reasons"]]
     assert [item.labels["state"] for item in metrics["ha_cluster_health_state"] if item.value] == [health["state"]]
-    headlines = list(map(describe_trouble, make_overview(ring).troubles))
+    headlines = [trouble.sentence for trouble in make_overview(ring).troubles]
     assert all(headlines)
-    assert all(part in describe_health(ring) for part in headlines[0].split(": "))
-    assert (check_state(ring) is CheckState.OK) == (kind.state is HealthState.HEALTHY)
+    assert all(part in cluster_verdict(ring).summary for part in headlines[0].split(": "))
+    assert (cluster_verdict(ring).check_state is CheckState.OK) == (kind.state is HealthState.HEALTHY)
 
 
 def test_working_database_has_no_reason_and_no_finding() -> None:
-    assert cluster_health(database()).problems == ()
+    assert cluster_verdict(database()).problems == ()
     assert doctor(database()) == set()
 
 
@@ -231,20 +223,20 @@ def test_recorded_states_that_block_a_change_are_shown_and_explained(version: st
 @pytest.mark.parametrize(("kind", "ring", "code"), RISKS)
 def test_risk_is_a_warning_that_changes_no_exit_code(kind: HealthKind, ring: Ring, code: str) -> None:
     assert_shown(ring, kind)
-    assert cluster_health(ring).state is HealthState.AT_RISK
-    assert (ring_document(ring)["healthy"], ring_exit_code(ring), blocking(ring)) == (True, 0, [])
+    assert cluster_verdict(ring).state is HealthState.AT_RISK
+    assert (ring_document(ring)["healthy"], cluster_verdict(ring).exit_code, blocking(ring)) == (True, 0, [])
     assert [finding.code for finding in ring.findings] == [code]
     assert code in doctor(ring)
 
 
 def test_hanging_writes_are_a_fault() -> None:
     ring = EXAMPLES[HealthKind.WRITES_BLOCKED]
-    assert (ring_exit_code(ring), doctor(ring)) == (1, {"writes-blocked"})
-    assert [problem.kind for problem in cluster_health(ring).problems] == [HealthKind.WRITES_BLOCKED]
+    assert (cluster_verdict(ring).exit_code, doctor(ring)) == (1, {"writes-blocked"})
+    assert [problem.kind for problem in cluster_verdict(ring).problems] == [HealthKind.WRITES_BLOCKED]
 
 
 def test_only_data_needs_fencing() -> None:
-    assert cluster_health(overviews.with_services(VIP, fences=False).ring).problems == ()
+    assert cluster_verdict(overviews.with_services(VIP, fences=False).ring).problems == ()
     assert holds_data("systemd:postgresql@15-main", is_promotable=False)
     assert not holds_data("systemd:mysqld_exporter", is_promotable=False)
 
@@ -279,7 +271,7 @@ def test_tolerated_problem_from_a_journal_equals_the_current_one() -> None:
 def test_last_line_of_a_change_has_the_health_of_the_services(
     outcome: Outcome, ring: Ring, expected: tuple[bool, str, int], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    print_outcome(Output(json=True, quiet=True), outcome, cluster_health(ring))
+    print_outcome(Output(json=True, quiet=True), outcome, cluster_verdict(ring))
     last = json.loads(capsys.readouterr().out)
     assert (last["healthy"], last["health"]["state"], last["exit_code"]) == expected
 
@@ -308,5 +300,5 @@ def test_suspended_replication_is_a_risk_and_starts_a_diagnosis(is_suspended: bo
     replicas = {node: replace(replica, is_suspended=is_suspended) for node, replica in database.replicas.items()}
     state = replace(ring.pacemaker, resources=(replace(database, replicas=replicas), *others))
     ring = with_pacemaker(ring, state, ring.cib)
-    assert (cluster_health(ring).state is HealthState.AT_RISK) is is_suspended
+    assert (cluster_verdict(ring).state is HealthState.AT_RISK) is is_suspended
     assert bool(symptoms_of(ring)) is is_suspended

@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.details import node_details, service_details
 from corotui.monitor.overview.grid import GridCell, InstanceState, RowKind
 from corotui.monitor.overview.model import OverviewBuilder, make_overview
 from corotui.monitor.overview.nodes import NodeCondition
-from corotui.monitor.overview.text import describe_trouble
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.proxmox.ha import parse_ha
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
@@ -133,8 +133,8 @@ def test_every_recorded_state_has_troubles_unless_it_works_and_details_without_s
         state = parse_status(outputs[name], NOW, cib)
         ring = with_pacemaker(console_states.ring().ring, state, cib.config)
         overview = make_overview(ring)
-        assert overview.troubles or not cluster_health(ring).problems, name
-        assert all(describe_trouble(trouble) for trouble in overview.troubles)
+        assert overview.troubles or not cluster_verdict(ring).problems, name
+        assert all(trouble.sentence for trouble in overview.troubles)
         inspection = make_inspection(cib, SchedulerOutput(), NOW)
         details = [service_details(row, overview, state, ring.cib, inspection) for row in overview.rows]
         details += [node_details(node, overview, state, ring.cib, inspection) for node in overview.nodes]

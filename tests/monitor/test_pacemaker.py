@@ -11,10 +11,11 @@ from corotui.monitor import query
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.events.resources import ResourceTracker
-from corotui.monitor.health import HealthKind, HealthProblem, ring_document
+from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.verdict.document import ring_document
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.query import parse_pacemaker
 from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerStatus, QueryProblem

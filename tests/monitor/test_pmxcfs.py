@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_state
 from corotui.cli.exporter.series import ring_metrics
-from corotui.cli.ring_output import ring_exit_code
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.health import ring_document
 from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.proxmox.pmxcfs import CODES, pmxcfs_findings
 from corotui.monitor.query import unreachable_view
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.stack.facts.pmxcfs import parse_pmxcfs
 from tests.support.pmxcfs_outputs import FROZEN, NODES, STOPPED, mounted
 from tests.support.ring_outputs import node_view
@@ -53,8 +53,8 @@ def test_pmxcfs_fault_has_one_finding_and_makes_the_cluster_unhealthy(
     ring = ring_of(others, third)
     assert codes(ring) == [found]
     assert ring_document(ring)["healthy"] is False
-    assert ring_exit_code(ring) == 1
-    assert check_state(ring) is CheckState.CRITICAL
+    assert cluster_verdict(ring).exit_code == 1
+    assert cluster_verdict(ring).check_state is CheckState.CRITICAL
 
 
 @pytest.mark.parametrize("output", ["", mounted(), mounted("syncing 1")], ids=["no Proxmox", "ok", "syncing"])

@@ -10,7 +10,7 @@ from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.directory import Directory
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.tracker import ChangeTracker
-from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.health import HealthKind
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.model import make_overview
@@ -23,6 +23,7 @@ from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LateReports, Suspensions
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
 from tests.support.stability import failed_link, node_log, paused, with_past
 
@@ -152,7 +153,7 @@ def flapping_ring(*ages: float, is_down: bool):
 
 def test_flapping_link_has_one_headline_and_one_symptom_whether_it_is_up_or_down() -> None:
     up, down = (flapping_ring(250, 130, 10, is_down=is_down) for is_down in (False, True))
-    assert cluster_health(up).has(HealthKind.UNSTABLE)
+    assert cluster_verdict(up).has(HealthKind.UNSTABLE)
     assert make_overview(up).troubles == make_overview(down).troubles
     assert symptoms_of(up) == symptoms_of(down) != frozenset()
 
@@ -165,9 +166,9 @@ def test_earlier_token_loss_does_not_take_a_flapping_link_out_of_the_header() ->
 
 def test_link_that_has_stopped_flapping_is_unstable_but_no_symptom() -> None:
     ring = flapping_ring(3000, 2900, 2800, is_down=False)
-    assert cluster_health(ring).has(HealthKind.UNSTABLE)
+    assert cluster_verdict(ring).has(HealthKind.UNSTABLE)
     assert not symptoms_of(ring)
-    assert not cluster_health(flapping_ring(130, 10, is_down=False)).problems
+    assert not cluster_verdict(flapping_ring(130, 10, is_down=False)).problems
 
 
 @pytest.mark.parametrize(("rings", "found"), [(47, 1), (9, 0)])

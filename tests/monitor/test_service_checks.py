@@ -14,9 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_state
 from corotui.cli.exporter.series import ring_metrics
-from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.model import Node, ServiceChecks
 from corotui.errors import NodeUnreachableError
 from corotui.manual import GUIDE
@@ -24,7 +22,7 @@ from corotui.monitor.bug_log import BugLog
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.hooks import Hook
 from corotui.monitor.events.kinds import EventKind
-from corotui.monitor.health import HealthState, cluster_health, ring_document
+from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.services import check_run, checks
@@ -34,6 +32,9 @@ from corotui.monitor.services.check_run import run_check
 from corotui.monitor.services.checks import CheckTracker, CheckWatch, check_services, place_check, with_checks
 from corotui.monitor.services.coverage import untested_services
 from corotui.monitor.stability.readings import ReadingLog
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.ssh.fanout import attempts
 from corotui.ssh.local import LocalShell
 from corotui.stack.pacemaker.resource import PendingAction, Resource
@@ -224,7 +225,11 @@ async def test_unapproved_check_is_reported_and_does_not_run(tmp_path) -> None:
 )
 def test_all_views_agree_on_an_outcome(outcome, health, plugin, exit_code, row, codes) -> None:
     ring = having(outcome)
-    assert (cluster_health(ring).state, check_state(ring), ring_exit_code(ring)) == (health, plugin, exit_code)
+    assert (cluster_verdict(ring).state, cluster_verdict(ring).check_state, cluster_verdict(ring).exit_code) == (
+        health,
+        plugin,
+        exit_code,
+    )
     assert [finding.code for finding in ring.findings] == codes
     assert bool(symptoms_of(ring)) == bool(exit_code)
     assert make_overview(ring).rows[0].state == row

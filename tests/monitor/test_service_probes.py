@@ -18,9 +18,11 @@ from corotui.cluster.reading import Unread
 from corotui.errors import NodeUnreachableError
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.monitor.health import HealthKind, HealthState, cluster_health
+from corotui.monitor.health import HealthKind, HealthState
 from corotui.monitor.services import client_probe, port_check
 from corotui.monitor.services.probes import ProbeWatch, try_services, with_attempts
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
 from corotui.ssh.fanout import attempts
 from tests.support import overviews
 
@@ -44,12 +46,13 @@ async def no_shell(node: str) -> NoReturn:
     raise NodeUnreachableError("not connected", node=node, stage="connect")
 
 
-async def test_failing_probe_is_a_symptom_but_not_a_fault_for_status(server, monkeypatch) -> None:
+async def test_failing_probe_that_the_nodes_confirm_is_an_outage(server, monkeypatch) -> None:
     monkeypatch.setattr("corotui.monitor.services.probes._doubt", AsyncMock(return_value=""))  # the nodes confirm it
     ring = with_attempts(RING, await try_services(RING, checks(server), no_shell))
-    health = cluster_health(ring)
-    assert (health.state, health.has_fault) == (HealthState.UNKNOWN, False)
-    assert [problem.kind for problem in symptoms_of(ring)] == [HealthKind.PROBE_FAILED]
+    verdict = cluster_verdict(ring)
+    assert (verdict.state, verdict.healthy, verdict.exit_code) == (HealthState.CRITICAL, False, 1)
+    assert {problem.kind for problem in symptoms_of(ring)} == {HealthKind.PROBE_FAILED, HealthKind.SERVICE_DOWN}
+    assert ring_document(ring)["pacemaker"]["services"][0]["state"] == "down"
     assert [finding.code for finding in ring.findings] == ["service-probe-failed"]
     server.listen()
     assert not symptoms_of(with_attempts(RING, await try_services(RING, checks(server), no_shell)))
@@ -94,7 +97,7 @@ def refused(monkeypatch) -> AsyncMock:
 async def test_failure_counts_only_if_the_nodes_confirm_it(refused, monkeypatch, answers, counts: bool) -> None:
     monkeypatch.setattr(port_check, "is_open_for_node", AsyncMock(side_effect=answers))
     ring = with_attempts(RING, await try_services(RING, [ServiceChecks("pgsql", probe="192.0.2.1:5432")], no_shell))
-    assert (cluster_health(ring) != cluster_health(RING)) == counts
+    assert (cluster_verdict(ring) != cluster_verdict(RING)) == counts
     assert bool(symptoms_of(ring)) == counts
     (finding,) = ring.findings
     assert (finding.code, finding.severity) == ("service-probe-failed", Severity.WARNING if counts else Severity.INFO)

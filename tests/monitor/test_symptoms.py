@@ -3,7 +3,8 @@
 from dataclasses import replace
 
 from corotui.monitor.diagnosis_trigger import DiagnosisSchedule, symptoms_of
-from corotui.monitor.health import HealthKind, HealthProblem, cluster_health
+from corotui.monitor.health import HealthKind, HealthProblem
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support import console_states, overviews
 from tests.support.overviews import DB, NODES
 
@@ -21,7 +22,7 @@ def test_healthy_cluster_and_intended_states_have_no_symptoms() -> None:
 def test_standby_that_leaves_no_successor_is_no_symptom() -> None:
     nodes = tuple(replace(node, standby=node.name != "node2") for node in NODES)
     ring = overviews.with_services(overviews.VIP, nodes=nodes).ring
-    assert cluster_health(ring).has(HealthKind.NO_SUCCESSOR)
+    assert cluster_verdict(ring).has(HealthKind.NO_SUCCESSOR)
     assert not symptoms_of(ring)
 
 

@@ -2,21 +2,21 @@
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_state
-from corotui.cli.ring_output import ring_exit_code
-from corotui.monitor.health import HealthKind, HealthState, cluster_health
+from corotui.monitor.health import HealthKind, HealthState
 from corotui.monitor.stability.flapping import flapping_links
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.model import CheckState
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, with_past
 
 
 def test_token_loss_changes_neither_health_state_nor_exit_code() -> None:
     ring = with_past(RING, NOW, Disturbance(DisturbanceKind.TOKEN_LOST, NOW - 600, 5.0))
-    health = cluster_health(ring)
+    health = cluster_verdict(ring)
     assert health.has(HealthKind.UNSTABLE)
     assert (health.state, health.is_working) == (HealthState.HEALTHY, True)
-    assert (ring_exit_code(ring), check_state(ring)) == (0, CheckState.OK)
+    assert (cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (0, CheckState.OK)
 
 
 @pytest.mark.parametrize(("interval", "calm"), [(20, 60), (120, 190), (900, 600)])

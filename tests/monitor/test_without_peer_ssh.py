@@ -4,8 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_state
-from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.finding import Severity
 from corotui.console.render.ring import render_device
 from corotui.diagnosis.doctor.examine import examine
@@ -14,12 +12,15 @@ from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.review.model import FencingMethod
 from corotui.errors import AuthenticationError
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.health import HealthState, cluster_health, ring_document
+from corotui.monitor.health import HealthState
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.query import unreachable_view
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
@@ -47,13 +48,21 @@ def pacemaker_nodes(*, offline: int = 0) -> tuple[PacemakerNode, ...]:
 def test_healthy_cluster_is_healthy_with_a_note() -> None:
     ring = seen_from(node_view("node1"))
     assert [(finding.code, finding.severity) for finding in ring.findings] == [(NOTE, Severity.INFO)]
-    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (True, 0, CheckState.OK)
+    assert (ring_document(ring)["healthy"], cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (
+        True,
+        0,
+        CheckState.OK,
+    )
     assert make_overview(ring).troubles == ()
 
 
 def test_unreachable_member_is_a_fault_if_ssh_is_expected() -> None:
     ring = seen_from(node_view("node1"), replace(EXPECTED, ssh_optional=()))
-    assert (ring.healthy, ring_exit_code(ring), check_state(ring)) == (False, 3, CheckState.WARNING)
+    assert (ring.healthy, cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (
+        False,
+        3,
+        CheckState.WARNING,
+    )
 
 
 @pytest.mark.parametrize(
@@ -68,9 +77,9 @@ def test_unreachable_member_is_a_fault_if_ssh_is_expected() -> None:
 def test_fault_that_the_node_sees_is_reported(local: NodeView, code: str) -> None:
     ring = seen_from(local)
     assert ring.findings[0].code == code
-    assert not cluster_health(ring).is_working
-    assert ring_exit_code(ring) != 0
-    assert check_state(ring) is not CheckState.OK
+    assert not cluster_verdict(ring).healthy
+    assert cluster_verdict(ring).exit_code != 0
+    assert cluster_verdict(ring).check_state is not CheckState.OK
 
 
 @pytest.mark.parametrize(("offline", "expected"), [(0, []), (3, ["node3"])])
@@ -94,7 +103,7 @@ def test_peer_without_the_vote_of_the_quorum_device_is_a_fault(silent: tuple[str
 
 def test_failed_login_does_not_suggest_a_fault_of_pmxcfs() -> None:
     local = replace(node_view("node1"), pmxcfs=Pmxcfs(PmxcfsState.OK, online=EXPECTED.nodes))
-    assert cluster_health(seen_from(local)).state is HealthState.HEALTHY
+    assert cluster_verdict(seen_from(local)).state is HealthState.HEALTHY
     assert seen_from(local, replace(EXPECTED, ssh_optional=())).pmxcfs_severity is Severity.WARNING
 
 

@@ -9,9 +9,9 @@ from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.examine import Agents, examine
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.errors import NodeUnreachableError
-from corotui.monitor.health import cluster_health
 from corotui.monitor.model import RingEvent
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.holds import RepairHold
 from tests.support.cibs import edited, without
@@ -77,7 +77,7 @@ class Scene:
             for remedy in finding.remedies:
                 assert_held_to_the_rules(remedy)
         state = next(node.pacemaker for node in self.found.nodes if node.pacemaker)
-        health = cluster_health(with_pacemaker(self.found.case.context.ring, state))
+        health = cluster_verdict(with_pacemaker(self.found.case.context.ring, state))
         return guide(self.found.case.context, self.found.findings, health)
 
     @property

@@ -11,8 +11,9 @@ from corotui.changes.actions.requests import AddressRequest, TrialRequest
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.errors import UsageError
 from corotui.monitor.events.kinds import EventFields, EventKind
-from corotui.monitor.health import HealthState, cluster_health
+from corotui.monitor.health import HealthState
 from corotui.monitor.model import RingEvent
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.workflow.first_service import ServiceStage, example_address, last_move, service_stage
@@ -29,7 +30,7 @@ WITH_ADDRESS = replace(TRIAL, resources={ADDRESS.name: ResourceConfig(parameters
 
 def test_cluster_without_a_fence_device_is_at_risk_and_needs_fencing_first():
     state = with_services(cib=FENCED)
-    assert cluster_health(state.ring).state is HealthState.AT_RISK
+    assert cluster_verdict(state.ring).state is HealthState.AT_RISK
     assert [finding.code for finding in state.ring.findings] == ["node-unfenceable"]
     assert service_stage(state, NOW) is ServiceStage.NO_FENCING
 

@@ -4,8 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_state
-from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.basis import SEEN
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Severity
@@ -15,9 +13,12 @@ from corotui.directory.lock import LockHolder
 from corotui.engine.record.journal import COMMIT, RESOURCES, STAGE, Journal, RunState, RunSubject
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor.changes.record import KnownChanges
-from corotui.monitor.health import HealthState, cluster_health, ring_document
+from corotui.monitor.health import HealthState
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.stack.pacemaker.status_xml import parse_status
 
 NAMES = ("node1", "node2", "node3")
@@ -47,13 +48,13 @@ def test_cluster_is_not_healthy_until_its_change_has_ended(directory: Directory,
         journal.end(run, RunState.DONE)
     for ring, code in ((running, "change-running"), (interrupted, "change-interrupted")):
         assert [finding.code for finding in ring.findings] == [code]
-        assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (
+        assert (ring_document(ring)["healthy"], cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (
             False,
             1,
             CheckState.WARNING,
         )
         assert (ring.change.title, ring.change.is_running) == ("Restart", ring is running)
-    assert cluster_health(with_unfinished(recorded("healthy"), directory)).state is HealthState.HEALTHY
+    assert cluster_verdict(with_unfinished(recorded("healthy"), directory)).state is HealthState.HEALTHY
 
 
 @pytest.mark.parametrize("has_set_mode", [True, False])

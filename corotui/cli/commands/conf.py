@@ -32,7 +32,7 @@ from corotui.conf.options import find_by_map_key
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.severity import Severity
 from corotui.conf.syntax import to_display
-from corotui.conf.verdict import Verdict, predict_verdict
+from corotui.conf.verdict import ConfVerdict, predict_verdict
 from corotui.directory.files import write_atomic
 from corotui.errors import CorotuiError, FileError, UsageError
 
@@ -128,7 +128,7 @@ def _host_for(document: Document, node: str | None, facts: Host | None) -> Host 
 
 
 def _print_diagnostics(
-    path: str, document: Document, diagnostics: tuple[Diagnostic, ...], verdict: Verdict, out: Output
+    path: str, document: Document, diagnostics: tuple[Diagnostic, ...], verdict: ConfVerdict, out: Output
 ) -> None:
     for diagnostic in sorted(diagnostics, key=lambda item: item.severity.rank):
         out.data(_diagnostic_line(diagnostic, path, out))

@@ -11,7 +11,7 @@ from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
 from corotui.cluster.phrasing import format_datetime
 from corotui.stack.logs.past_times import parse_past
-lazy from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
+lazy from corotui.cli.diagnosis import print_diagnosis
 lazy from corotui.cli.doctor_fix import run_fixes
 lazy from corotui.workflow.head_start import head_start
 
@@ -54,8 +54,8 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
             out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
     seconds = time.monotonic() - began
-    health = workflow.doctor.health
-    print_diagnosis(findings, seconds, out, health=health, guidance=workflow.doctor.guidance, new_lines=new_lines)
+    verdict = workflow.doctor.verdict(findings)
+    print_diagnosis(findings, seconds, out, verdict=verdict, guidance=workflow.doctor.guidance, new_lines=new_lines)
     if interrupted:
         return exit_codes.INTERRUPTED
-    return diagnosis_exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)
+    return verdict.exit_code or (exit_codes.FAILED if failed else exit_codes.DONE)

@@ -3,12 +3,13 @@
 import argparse
 import time
 
-from corotui.cli.diagnosis import diagnosis_exit_code, print_diagnosis
+from corotui.cli.diagnosis import print_diagnosis
 from corotui.cli.doctor_options import check_options
 from corotui.cli.output import Output
 from corotui.cli.prose import Prose
 from corotui.diagnosis.doctor.from_files import diagnose_files
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
+from corotui.monitor.verdict.decide import saved_verdict
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:
@@ -35,4 +36,4 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         out.info(sentence)
     if guidance.remedy is not None:
         out.data(Prose(f"Next step: {guidance.title}, as shown above."))
-    return diagnosis_exit_code(diagnosis.findings)
+    return saved_verdict(diagnosis.findings).exit_code

@@ -17,7 +17,7 @@ from corotui.changes.config.operation_event import operation_event
 from corotui.cli import exit_codes
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output, print_note
-from corotui.cli.ring_output import print_ring, ring_exit_code
+from corotui.cli.ring_output import print_ring
 from corotui.cli.session import open_directory, open_workflow
 from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
@@ -30,7 +30,6 @@ from corotui.errors import UsageError, WorkError
 from corotui.monitor.events.hooks import hooked, read_hooks
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.events.resources import outages_in
-from corotui.monitor.health import cluster_health, ring_document
 from corotui.monitor.history.fill import replay_since
 from corotui.monitor.history.store import (
     Gap,
@@ -49,6 +48,8 @@ from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import describe_missed, with_losses
 from corotui.monitor.stability.timeline import SPANS, make_axis, make_timeline, span_since
 from corotui.monitor.suspensions import Suspensions
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
 from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.workflow import Workflow
 
@@ -88,7 +89,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                         break
                 if logs is not None:
                     logs.cancel()
-    return exit_codes.UNREACHABLE if last is None else ring_exit_code(last)
+    return exit_codes.UNREACHABLE if last is None else cluster_verdict(last).exit_code
 
 
 def _print_new_gaps(printed: list[str], out: Output) -> list[str]:
@@ -123,7 +124,7 @@ def _significant_fields(ring: Ring) -> object:
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
     resources = ring.pacemaker.resources if ring.pacemaker else ()
     replicas = [(node, replica.state, replica.rating) for item in resources for node, replica in item.replicas.items()]
-    return cluster_health(ring), ring.quorate, ring.members, findings, replicas
+    return cluster_verdict(ring).problems, ring.quorate, ring.members, findings, replicas
 
 
 async def watched_ring(

@@ -18,7 +18,6 @@ from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import refusals_of
-from corotui.engine.approve.overrides import QUORUM_LOSS
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.generations import GenerationStore, describe_changes
 from corotui.engine.record.journal import Journal, describe_interrupted
@@ -30,7 +29,7 @@ from corotui.workflow.workflow import Workflow
 
 
 async def plan(args: argparse.Namespace, out: Output) -> int:
-    """Print what `apply` would do."""
+    """Print what `apply` would do. The exit code is that of `apply --yes` without `--allow-*` flags."""
     open_run = describe_interrupted(open_directory(args, out))
     if open_run:
         out.data(f"{out.mark('warning')} {open_run}")
@@ -39,14 +38,13 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
         workflow.members.skip_nodes(args.without)
         await workflow.connect_all()
         setup = await workflow.fixes.plan_setup()
+        is_refused = bool(refusals_of(setup) or workflow.approvals.pending_for(setup))
         # If there is nothing to change, no rollout can have been left half done.
         lost_journal = "" if setup.is_empty else workflow.state.lost_journal
     out.document(plan_document(setup, open_run or lost_journal))
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
     print_plan(out, setup, is_preview=True)
-    # A restart that interrupts quorum does not count, because `plan` has no flag to allow it.
-    is_refused = any(refusal.code != QUORUM_LOSS for refusal in refusals_of(setup))
     return exit_codes.REFUSED if is_refused else exit_codes.DONE
 
 

@@ -3,19 +3,20 @@
 import argparse
 import time
 from collections.abc import Sequence
-from enum import IntEnum
 
 from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
-from corotui.cli.ring_output import print_ring, ring_exit_code, ring_summary
+from corotui.cli.ring_output import print_ring, ring_summary
 from corotui.cluster.finding import Finding, in_brief, referring_to_doctor
 from corotui.cluster.phrasing import excerpt, format_count
-from corotui.monitor.health import HealthKind, HealthState, cluster_health, ring_document
 from corotui.monitor.links import without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import voting_view
 from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import RECENT
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from corotui.workflow.workflow import Workflow
 lazy from corotui.cli.command_approval import approve_commands
 
@@ -26,20 +27,20 @@ async def status(args: argparse.Namespace, out: Output) -> int:
         if args.approve_commands:
             await _approve_commands(workflow, args, out)
         await workflow.connect_while_importing("status")
-        ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT, probes=True)
+        ring = await workflow.status.query_all()
         cluster = workflow.state.cluster.name
         causes = workflow.status.recorded_causes(ring, RECENT)
+    verdict = cluster_verdict(ring)
     if args.check:
-        state = check_state(ring)
-        out.document({"state": state.name, **ring_document(ring)})
+        out.document({"state": verdict.check_state.name, **ring_document(ring)})
         out.data(check_line(cluster, ring))
-        return state
+        return verdict.check_state
     out.document(ring_document(ring))
     print_ring(out, cluster, ring, now=time.time(), causes=causes)
     out.findings(ring.findings if out.verbose else _in_brief(ring.findings), title="")
     out.lines(out.gap_lines())
     out.refer_to_manual(ring.findings)
-    return ring_exit_code(ring)
+    return verdict.exit_code
 
 
 async def _approve_commands(workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
@@ -69,36 +70,14 @@ def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
 _MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
 
 
-class CheckState(IntEnum):
-    """Service states of a monitoring plugin. The values are its exit codes."""
-
-    OK = 0
-    WARNING = 1
-    CRITICAL = 2
-    UNKNOWN = 3
-
-
-def check_state(ring: Ring) -> CheckState:
-    """Return the monitoring state of corosync, Pacemaker and pmxcfs.
-
-    A loss of quorum, a second quorate partition and a missing primary are CRITICAL. The state is UNKNOWN while
-    nodes that may have quorum are unreachable.
-    """
-    health = cluster_health(ring)
-    if health.has(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN):
-        return CheckState.UNKNOWN
-    if health.state is HealthState.CRITICAL:
-        return CheckState.CRITICAL
-    return CheckState.OK if health.state is HealthState.HEALTHY else CheckState.WARNING
-
-
 def check_line(cluster: str, ring: Ring) -> str:
     """Return the output line of `status --check` for a monitoring system.
 
     It contains the health, the membership, the disabled addresses, the most severe finding, the number of others, and
     performance data.
     """
-    text = f"{cluster}: {ring_summary(ring)}"
+    verdict = cluster_verdict(ring)
+    text = f"{cluster}: {ring_summary(ring, verdict)}"
     sentences = []
     if disabled := describe_disabled_addresses(ring):
         sentences.append(disabled)
@@ -108,7 +87,7 @@ def check_line(cluster: str, ring: Ring) -> str:
         sentences.append(f"{format_count(len(ring.findings) - 1, 'more finding')}.")
     if sentences:
         text += f". {' '.join(sentences)}"
-    return f"{state_line(check_state(ring), text)} | {' '.join(_performance_data(ring))}"
+    return f"{state_line(verdict.check_state, text)} | {' '.join(_performance_data(ring))}"
 
 
 def state_line(state: CheckState, text: str) -> str:

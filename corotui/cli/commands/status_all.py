@@ -8,11 +8,11 @@ from pathlib import Path
 from corotui.cli import exit_codes
 from corotui.cli.host import reject_login_options
 from corotui.cli.output import Output
-from corotui.cli.ring_output import ring_exit_code
 from corotui.cluster.phrasing import format_count
 from corotui.directory.hosts import is_destination
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import ClusterOverview, survey
 
@@ -29,7 +29,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     codes = print_overview(clusters, out)
     if not clusters:
         out.info("No clusters found. Run `corotui new DIR` to create one, or `corotui practice` to try corotui.")
-    codes += [ring_exit_code(cluster.ring) for cluster in clusters if cluster.ring is not None]
+    codes += [cluster_verdict(cluster.ring).exit_code for cluster in clusters if cluster.ring is not None]
     return max(codes, default=exit_codes.DONE)
 
 

@@ -45,7 +45,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
         if question.names_incident:
             report = await workflow.incidents.find(since, focus)
         else:
-            query_state = partial(workflow.status.query, checks=True)
+            query_state = partial(workflow.status.query, probes=True)
             report, present = await workflow.incidents.find_with_present(since, focus, query_state)
         selection = select(report, question, present)
         new_lines = await workflow.logs.new_lines_of_incident(selection.explained, report)

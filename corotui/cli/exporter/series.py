@@ -10,14 +10,15 @@ from corotui.classes import dataclass
 from corotui.cluster.text import outgoing_line
 from corotui.diagnosis.review.model import Review
 from corotui.monitor.events.kinds import FROM_LOGS, EventKind
-from corotui.monitor.health import HealthKind, HealthState, cluster_health
+from corotui.monitor.health import HealthKind, HealthState
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
-from corotui.monitor.services.check_result import CheckOutcome, failing_services, shown_state
+from corotui.monitor.services.check_result import CheckOutcome, shown_state
 from corotui.monitor.stability.model import DisturbanceKind, Stability
 from corotui.monitor.tools import ring_sequence
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource
@@ -138,7 +139,7 @@ def ring_metrics(
         *_check_samples(ring),
     ]
     if ring.pacemaker is not None:
-        samples += _pacemaker_samples(ring.pacemaker, failing_services(ring.checks))
+        samples += _pacemaker_samples(ring.pacemaker, ring.failing_services)
     if ring.stability is not None:
         samples += _stability_samples(ring.stability)
     if events is not None:
@@ -153,11 +154,11 @@ def ring_metrics(
 
 
 def _cluster_samples(ring: Ring) -> Iterator[Sample]:
-    health = cluster_health(ring)
-    yield "healthy", health.is_working, ()
+    verdict = cluster_verdict(ring)
+    yield "healthy", verdict.healthy, ()
     for state in HealthState:
-        yield "health_state", state is health.state, (state,)
-    reasons = [problem.kind for problem in health.problems]
+        yield "health_state", state is verdict.state, (state,)
+    reasons = [problem.kind for problem in verdict.problems]
     # The alert `ClusterProbeFailed` is about the exporter's own connection, whatever the nodes can reach.
     reasons += [HealthKind.PROBE_FAILED for attempt in ring.clients.values() if attempt.doubt]
     for kind, count in Counter(reasons).items():

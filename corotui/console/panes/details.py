@@ -20,7 +20,7 @@ from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.service_description import ServiceDescription
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
-from corotui.monitor.overview.model import Overview
+from corotui.monitor.overview.model import EMPTY_OVERVIEW
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
@@ -136,7 +136,7 @@ class DetailsPane(ClusterPane):
 
     def _is_relevant(self, action: AgentAction) -> bool:
         subject = self.console.subject
-        overview = self.console.overview or Overview((), (), ())
+        overview = self.console.overview or EMPTY_OVERVIEW
         if not isinstance(subject, GridItem):
             return any(node.name == subject and node.pacemaker_name == action.node for node in overview.nodes)
         rows = [part for row in overview.rows if row.name == subject.service for part in (row, *row.parts)]

@@ -20,7 +20,7 @@ from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
 from corotui.console.render.first_service import render_first_service
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_folded_grid
-from corotui.console.render.header import diagnosed_troubles, is_planned_work
+from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import BLANK_ROW, WIDE, LazyRow, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.overview import (
     HEALTHY_NODES,
@@ -41,7 +41,7 @@ from corotui.monitor.health import HealthKind
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
-from corotui.monitor.overview.model import Overview, Trouble
+from corotui.monitor.overview.model import Overview
 from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.services import ServiceState
@@ -113,7 +113,6 @@ class OverviewPane(ClusterPane):
         overview = self.console.overview
         if ring is None or overview is None:
             return context.text("Querying the nodes." if state.nodes else "Press 6 to add nodes.")
-        overview = _with_diagnosed_outages(overview, diagnosed_troubles(state, ring))
         reboot = state.reboot
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
@@ -396,12 +395,3 @@ def _planned(row: Row) -> StyledLine:
 
 def _dimmed(row: Row) -> StyledLine:
     return row.line.styled("context")
-
-
-def _with_diagnosed_outages(overview: Overview, troubles: Sequence[Trouble]) -> Overview:
-    """Return the overview in which the services that clients cannot use are down, as in the header."""
-    down = {name for trouble in troubles if trouble.kind is HealthKind.SERVICE_DOWN for name in trouble.names}
-    if not down:
-        return overview
-    rows = tuple(replace(row, state=ServiceState.DOWN) if row.name in down else row for row in overview.rows)
-    return replace(overview, rows=rows)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from corotui.cluster.finding import Severity, worst_severity
+from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count
 from corotui.console.render.layout import (
     GLYPHS,
@@ -19,18 +19,14 @@ from corotui.console.render.reboot import describe_reboot, is_planned_outage, wi
 from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.overview.grid import RowKind
-from corotui.monitor.overview.model import Overview, Trouble, are_services_unread, make_overview
-from corotui.monitor.overview.text import MAX_TROUBLES, describe_trouble
+from corotui.monitor.overview.model import Overview, are_services_unread, make_overview
 from corotui.monitor.stability.model import DisturbanceKind
+from corotui.monitor.verdict.model import MAX_TROUBLES, Trouble
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
 
 _SEPARATOR = " · "
-_DIAGNOSED = {
-    HealthKind.SERVICE_DOWN: "clients probably cannot use {names}",
-    HealthKind.UNKNOWN: "clients may be unable to use {names}",
-}
 _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
     FencingStage.UNREAD: ("fencing unknown", "needs"),
     FencingStage.NO_DEVICES: ("no fencing", "needs"),
@@ -65,12 +61,10 @@ def render_header(
     if ring is None or not is_monitored or runs_only_default_conf(ring.nodes):
         nodes = format_count(len(state.cluster.nodes), "node")
         return spread(branded, StyledLine(nodes, faint(_SEPARATOR), _describe_setup(state), " "), context.width)
-    overview = overview or make_overview(ring)
+    overview = overview or make_overview(ring, state.diagnosed_findings)
     stale = _describe_age(ring, context.now)
     rights = _render_summaries(ring, overview, known_fencing(state, overview, context.now))
-    troubles: Sequence[Trouble] = (*diagnosed_troubles(state, ring), *overview.troubles) or _diagnosed_loops(state)
-    if ring.is_left_in_maintenance:
-        troubles = sorted(troubles, key=lambda trouble: trouble.kind is not HealthKind.CHANGE_UNFINISHED)
+    troubles: Sequence[Trouble] = overview.troubles
     if not stale and not troubles and state.reboot is None and state.running_test is None:
         health = StyledLine("   ", (f"{GLYPHS['up'][0]} healthy", "verified"), faint(_describe_unchecked(ring)), " ")
         left = StyledLine(branded, health)
@@ -106,30 +100,6 @@ def _has_had_members(ring: Ring | None) -> bool:
     return any(item.kind is DisturbanceKind.ABSENCE for item in ring.stability.past.disturbances)
 
 
-def diagnosed_troubles(state: WorkflowState, ring: Ring) -> list[Trouble]:
-    """Return the started services that clients cannot use. The doctor can know that without a probe."""
-    diagnosis = state.current_diagnosis
-    if diagnosis is None or diagnosis.health is None:
-        return []
-    started = {service.name for service in ring.services if service.is_working}
-    # The diagnosis may have seen another phase of a loop.
-    started -= {name for finding in diagnosis.findings for name in finding.disturbs}
-    outages = [item for item in diagnosis.health.problems if item.kind in _DIAGNOSED and item.subject in started]
-    return [Trouble(item.kind, (item.subject,), text=_DIAGNOSED[item.kind]) for item in outages]
-
-
-def _diagnosed_loops(state: WorkflowState) -> list[Trouble]:
-    """Return the loops that only the doctor sees. The monitor finds the cluster healthy between their rounds."""
-    diagnosis = state.current_diagnosis
-    loops = []
-    for problem in diagnosis.problems if diagnosis else ():
-        if problem.disturbs and problem.node:
-            loops.append(Trouble(HealthKind.UNSTABLE, text=f"unstable: repeated restarts on {problem.node}"))
-        elif problem.disturbs:
-            loops.append(Trouble(HealthKind.UNSTABLE, text=f"unstable: repeated failures of {problem.place}"))
-    return loops
-
-
 def known_fencing(state: WorkflowState, overview: Overview, now: float) -> FencingStage:
     """Return `fencing_stage`, unless the monitoring is out of date or has found a node that cannot be fenced."""
     stage = fencing_stage(state)
@@ -161,11 +131,7 @@ def _look(state: WorkflowState, troubles: Sequence[Trouble], *, is_stale: bool) 
     """Return the glyph and the style of the bar. Planned work is never red."""
     if is_planned_work(state, troubles) and not is_stale:
         return "busy", "working"
-    diagnosed = state.current_diagnosis.problems if state.current_diagnosis else ()
-    if troubles and troubles[0].kind is HealthKind.UNSTABLE:
-        diagnosed = ()  # the bar would be red for the wrong reason
-    severities = [trouble.severity for trouble in troubles]
-    if troubles and Severity.ERROR in (*severities, worst_severity(diagnosed)):
+    if any(trouble.severity is Severity.ERROR for trouble in troubles):
         return "failed", "alarm"
     return ("old" if is_stale else "needs"), "caution"
 
@@ -195,10 +161,10 @@ def _describe_troubles(troubles: Sequence[Trouble], facts: Sequence[str], below:
     """Return the alternative texts, longest first. Each has the worst trouble and the other `facts`."""
     named = []
     for trouble in troubles[:MAX_TROUBLES]:
-        text = describe_trouble(trouble)
+        text = trouble.sentence
         is_repeated = not trouble.names and text.lower() in below
-        named.append(describe_trouble(trouble, counts=True) if is_repeated else text)
-    counted = [describe_trouble(trouble, counts=True) for trouble in troubles[:1]]
+        named.append(trouble.brief if is_repeated else text)
+    counted = [trouble.brief for trouble in troubles[:1]]
     forms = [[*named[:count], *facts] for count in range(len(named), 0, -1)]
     return [_SEPARATOR.join(form) for form in (*forms, [*counted, *facts])]
 

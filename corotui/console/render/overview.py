@@ -20,10 +20,9 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.console.render.table import Column, render_table
-from corotui.monitor.health import HealthKind, cluster_health, has_recurring_fault
+from corotui.monitor.health import HealthKind, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import LoggedLine, Ring
-from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
@@ -86,7 +85,7 @@ def render_problems(
         rows += causes
     elif findings := _render_findings(ring, context, most):
         if not (rows or is_busy):  # otherwise the services are stale or changing
-            rows += _render_impact(ring, context)
+            rows += _render_impact(ring, overview, context)
         rows += findings + ([] if failover or is_busy else context.note(_advice(overview, context), first="  "))
     elif not (rows or is_busy) and (disabled := describe_disabled_addresses(ring)):
         rows += context.text(disabled, style="needs", first=mark("needs"))
@@ -108,13 +107,12 @@ def render_problems(
     return rows
 
 
-def _render_impact(ring: Ring, context: RenderContext) -> list[Row]:
+def _render_impact(ring: Ring, overview: Overview, context: RenderContext) -> list[Row]:
     """Return the effect on clients of a problem that has no diagnosis. The header already names an outage."""
     if not ring.services:
         return []
-    health = cluster_health(ring)
-    has_outage = health.has(HealthKind.SERVICE_DOWN, HealthKind.NO_PRIMARY)
-    impact = describe_impact(ring, health, has_pacemaker=True, has_outage=has_outage)
+    verdict = overview.verdict
+    impact = verdict.effect_beyond_outage if verdict.has_outage else verdict.effect
     return context.text(impact, style="strong", first="  ") if impact else []
 
 

@@ -8,8 +8,8 @@ from corotui.cluster.phrasing import format_count, format_duration, format_wait
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, spread
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED, CHANGE_RUNNING
 from corotui.monitor.health import HealthKind
-from corotui.monitor.overview.model import Trouble
 from corotui.monitor.overview.nodes import UNFENCED, NodeCondition
+from corotui.monitor.verdict.model import Trouble
 from corotui.workflow.state import NodeRebootStatus, ProgressCell, RebootStatus
 lazy from corotui.changes.reboot.plan_text import describe_moves
 

@@ -9,6 +9,7 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.incidents.model import Incident, LoggedChange
 from corotui.monitor.changes.outside import Baseline
 from corotui.monitor.changes.unfinished import UnfinishedChange
+lazy from corotui.monitor.proxmox.ha import HaStatus
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,3 +39,5 @@ class Case:
     unread_logs: Collection[str] = ()
     """The nodes whose changes could not be read completely."""
     failed_fixes: Sequence[FailedFix] = ()
+    ha: "HaStatus | None" = None
+    """The guests of Proxmox HA. No check uses them, but they count for the verdict."""

@@ -6,8 +6,8 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.advise.diagnosed_ring import diagnosed_ring
 from corotui.diagnosis.doctor.advise.failed_fixes import without_failed_fixes
-from corotui.diagnosis.doctor.advise.health import diagnosed_ring, with_outages
 from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.advise.safe_steps import with_emergency_steps, without_fenced_starts, without_unsafe_steps
 from corotui.diagnosis.doctor.assess.assessment import assess_findings, without_redacted_fixes
@@ -26,9 +26,9 @@ from corotui.diagnosis.doctor.guidance import Guidance, InputLimits
 from corotui.diagnosis.incidents.model import Incident
 from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
 from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
-from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.model import Ring
-from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
+from corotui.monitor.services.coverage import describe_tested_clients
+from corotui.monitor.verdict.decide import cluster_verdict
 lazy from corotui.diagnosis.doctor.saved import answer, checks, order
 lazy from corotui.diagnosis.doctor.saved.case import SavedCase
 
@@ -40,20 +40,18 @@ class Assessment:
     findings: tuple[Finding, ...]
     """The most important first, each with its role and its cause. Empty if the cluster is healthy."""
     guidance: Guidance
-    health: Health | None = None
-    """None for saved input, whose parts can be from different moments."""
     with_failed_fixes: tuple[Finding, ...] = ()
     """The same findings, before the fixes that have failed were withdrawn."""
     limits: InputLimits | None = None
     """Only for saved input."""
     ring: Ring | None = None
-    """The state that `health` is about."""
+    """The state for the verdict. None for saved input, whose parts can be from different moments."""
     incidents: Sequence[Incident] = ()
     """Only for saved input: the failures in its logs. The first is the one that `why` explains."""
 
 
 def diagnose(case: Case | SavedCase) -> Assessment:
-    """Return the problems of a cluster, its health, and the next step. `assess/assessment.py` has the method.
+    """Return the problems of a cluster, its state, and the next step. `assess/assessment.py` has the method.
 
     Raises FileError for saved input in which nothing can be checked.
     """
@@ -95,16 +93,15 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     findings = deferring_to_changes(findings, records.unfinished)
     with_failed_fixes = tuple(map(without_redacted_fixes, findings))
     findings = _without_failed_fixes(with_failed_fixes, case)
-    ring = diagnosed_ring(case.context, records.unfinished)
-    health = with_outages(cluster_health(ring), findings)
-    guidance = guide(case.context, findings, health)
+    ring = replace(diagnosed_ring(case.context, records.unfinished), ha=case.ha)
+    verdict = cluster_verdict(ring, findings)
+    guidance = guide(case.context, findings, verdict)
     if any(finding.role is Role.PROBLEM for finding in findings):
-        has_pacemaker = any(node.view.has_pacemaker for node in case.context.nodes if node.reachable)
-        clients = describe_impact(ring, health, has_pacemaker=has_pacemaker, has_outage=bool(guidance.outage))
+        clients = verdict.effect_beyond_outage if guidance.outage else verdict.effect
     else:
         clients = describe_tested_clients(ring)
     guidance = replace(guidance, clients=clients, is_left_in_maintenance=ring.is_left_in_maintenance)
-    return Assessment(tuple(findings), guidance, health, with_failed_fixes, ring=ring)
+    return Assessment(tuple(findings), guidance, with_failed_fixes, ring=ring)
 
 
 def preliminary_findings(findings: Sequence[Finding], records: OwnRecords) -> tuple[Finding, ...]:

@@ -13,7 +13,6 @@ from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_finished, has_same_symptoms
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
-from corotui.monitor.health import Health
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
 from corotui.monitor.stability.lasting import has_lasted
@@ -172,8 +171,7 @@ class Diagnosis:
     conf: bytes | None = None
     """The corosync.conf that the nodes were compared with."""
     is_complete: bool = False
-    """False for a preliminary result, which has no health and no guidance."""
-    health: Health | None = None
+    """False for a preliminary result, which has no guidance, and does not count for the verdict."""
     guidance: Guidance = NO_GUIDANCE
     gaps: tuple[QueryGap, ...] = ()
     ring: Ring | None = field(default=None, compare=False, repr=False)

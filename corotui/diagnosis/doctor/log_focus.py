@@ -11,7 +11,6 @@ from corotui.diagnosis.log_context.focus import LEAD, LogFocus, services_focus, 
 from corotui.monitor.health import has_recurring_fault
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.services.check_result import failing_services
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.stack.pacemaker.resource import Resource
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -47,7 +46,7 @@ class FocusFinder:
         members = self._members(name)
         names = {member.name for member in members}
         failures = [item for item in (self.ring.cib.failures if self.ring.cib else ()) if item.resource in names]
-        if not failures or name in failing_services(self.ring.checks):
+        if not failures or name in self.ring.failing_services:
             nodes = [node for member in members for node in (*member.promoted, *member.nodes)]
             return self._at(name, self._own_names(nodes), None, "", members)
         last = max(failures, key=lambda failure: failure.at)

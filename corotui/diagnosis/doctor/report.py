@@ -17,7 +17,7 @@ from corotui.cluster.masking import MASK_NOTE
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
-from corotui.diagnosis.doctor.advise.health import diagnosed_ring
+from corotui.diagnosis.doctor.advise.diagnosed_ring import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence

@@ -42,14 +42,10 @@ from corotui.monitor.events.sentences import (
 from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import wait_for_event
 
-_ON_REQUEST: Final = {
-    EventKind.DIAGNOSED: "diagnos",
-    EventKind.CHECK_FAILED: "check",
-    EventKind.CHECK_RESTORED: "check",
-}
+_ON_REQUEST: Final = {EventKind.DIAGNOSED: "diagnos"}
 """The kinds that a hook must name, each with the part of its text by which a pattern can name it.
 
-Otherwise a hook without filters would page people for events that they have not chosen.
+A diagnosis follows the events of its fault, so a hook without filters would page people twice.
 """
 _MAX_PATTERN = 1000  # characters
 _MAX_EXAMPLES = 3

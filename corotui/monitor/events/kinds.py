@@ -55,6 +55,8 @@ class EventKind(StrEnum):
     REPLICATION_RESTORED = "replication-restored"
     CHECK_FAILED = "check-failed"
     CHECK_RESTORED = "check-restored"
+    SERVICE_DOWN = "service-down"
+    SERVICE_RESTORED = "service-restored"
     STANDBY_STARTED = "standby-started"
     STANDBY_ENDED = "standby-ended"
     MAINTENANCE_STARTED = "maintenance-started"
@@ -107,6 +109,9 @@ class EventCause(StrEnum):
     WATCHDOG = "watchdog"
     CONFIRMED_MANUALLY = "confirmed-manually"
     NO_SHUTDOWN = "no-shutdown"
+    PROBE_FAILED = "probe-failed"
+    WRITES_BLOCKED = "writes-blocked"
+    GUEST_DOWN = "guest-down"
 
 
 class ChangeResult(StrEnum):

@@ -70,6 +70,8 @@ TEXTS: Mapping[EventKind, str] = {
     EventKind.REPLICATION_RESTORED: "{resource} on {node} is in sync again",
     EventKind.CHECK_FAILED: "the check of {resource} failed on {node}",
     EventKind.CHECK_RESTORED: "the check of {resource} passes again",
+    EventKind.SERVICE_DOWN: "{resource} is down",
+    EventKind.SERVICE_RESTORED: "{resource} is up again",
     EventKind.STANDBY_STARTED: "{node} entered standby",
     EventKind.STANDBY_ENDED: "standby ended on {node}",
     EventKind.MAINTENANCE_STARTED: "maintenance mode started on {node}",
@@ -96,6 +98,9 @@ CAUSES: Mapping[EventCause, str] = {
     EventCause.NO_SHUTDOWN: "without a shutdown",
     EventCause.WATCHDOG: "watchdog",
     EventCause.CONFIRMED_MANUALLY: "manual confirmation",
+    EventCause.PROBE_FAILED: "the probe fails, also from the nodes",
+    EventCause.WRITES_BLOCKED: "writes hang",
+    EventCause.GUEST_DOWN: "reported by Proxmox HA",
 }
 _RESULTS: Mapping[ChangeResult | None, str] = {
     ChangeResult.FAILED: "failed",
@@ -168,7 +173,7 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"from {_names(fields.peers)}"
         case EventKind.LINK_UP if fields.seconds is not None:
             return f"down for {format_duration(fields.seconds)}"
-        case EventKind.CHECK_RESTORED if fields.seconds:
+        case EventKind.CHECK_RESTORED | EventKind.SERVICE_RESTORED if fields.seconds:
             return f"after {format_duration(fields.seconds)}"
         case EventKind.RESOURCE_FAILED | EventKind.CHECK_FAILED:
             return ": ".join(filter(None, (fields.action, fields.error)))

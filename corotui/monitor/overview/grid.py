@@ -1,6 +1,6 @@
 """The grid of the overview: a row for each service, with a cell for each node on which there is something to show."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
 
@@ -129,7 +129,7 @@ class GridRow:
         return not is_calm or has_fail_count or bool(self.failures or self.blocked_actions or self.blocked_shutdowns)
 
 
-_SILENT = (*UNFENCED, NodeCondition.LOST, NodeCondition.SEPARATE)
+_SILENT = (*UNFENCED, NodeCondition.LOST, NodeCondition.CUT_OFF, NodeCondition.SEPARATE)
 _RUNNING = (InstanceState.STARTED, InstanceState.PROMOTED, InstanceState.UNPROMOTED)
 _CELL_ORDER = list(InstanceState)
 _STATE_ORDER = list(ServiceState)
@@ -160,6 +160,23 @@ def grid_rows(ring: Ring, nodes: Sequence[OverviewNode]) -> tuple[GridRow, ...]:
     return tuple(sorted(rows, key=_urgency))
 
 
+def troubled_rows(ring: Ring, nodes: Sequence[OverviewNode], names: Collection[str]) -> list[GridRow]:
+    """Return the rows of the grid that have one of these names or an unknown state. A calm cluster needs no grid."""
+    rows: list[GridRow] = []
+    if ring.pacemaker is not None:
+        grid = _Grid(ring.pacemaker, ring.cib, ring.scheduler, nodes)
+        for service in ring.pacemaker.services:
+            is_named = service.name in names or any(
+                item.name in names for item in (*service.resources, *service.implicit)
+            )
+            if is_named or grid.service_state(service) is ServiceState.UNKNOWN:
+                rows.append(_as_clients_see_it(grid.service_row(service), ring))
+        rows += [grid.device_row(device) for device in ring.pacemaker.fence_devices if device.name in names]
+    if ring.ha is not None:
+        rows += [row for row in guest_rows(ring.ha, nodes) if row.name in names]
+    return sorted(rows, key=_urgency)
+
+
 def _as_clients_see_it(row: GridRow, ring: Ring) -> GridRow:
     """Return a service's row with the results of its check and its probe."""
     check = None
@@ -167,12 +184,7 @@ def _as_clients_see_it(row: GridRow, ring: Ring) -> GridRow:
         if result.service == row.name:
             check = result.outcome
             row = replace(row, check_node=result.node)
-    attempt = ring.clients.get(row.name)
-    state = row.state
-    if check is CheckOutcome.FAILED:
-        state = ServiceState.DOWN
-    elif attempt is not None and attempt.is_outage:
-        state = ServiceState.UNKNOWN
+    state = ServiceState.DOWN if row.name in ring.failing_services else row.state
     return replace(row, state=state, check=check, is_untested=check is not CheckOutcome.PASSED)
 
 
@@ -241,7 +253,7 @@ class _Grid:
         return GridRow(
             service.name,
             kind,
-            self._service_state(service),
+            self.service_state(service),
             self._cells(main) if has_own_cells else _merged(parts),
             parts,
             self._successors(service),
@@ -268,7 +280,7 @@ class _Grid:
         doubt = DownDoubt.STUCK if resource.is_stuck else None
         return GridRow(resource.name, RowKind.PRIMITIVE, state, cells, resource=resource.name, doubt=doubt)
 
-    def _service_state(self, service: PacemakerService) -> ServiceState:
+    def service_state(self, service: PacemakerService) -> ServiceState:
         if service.main.elsewhere and not service.is_working:  # corotui does not know which side the clients reach
             return ServiceState.UNKNOWN
         if service.is_working and any(map(self._is_cut_off, service.resources)):

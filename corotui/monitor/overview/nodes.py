@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
+from corotui.monitor.membership import split_off
 from corotui.monitor.model import NodeView, Ring
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode
 
@@ -16,6 +17,8 @@ class NodeCondition(StrEnum):
     FENCING = "being fenced"
     UNCLEAN = "unclean"
     LOST = "lost"
+    CUT_OFF = "cut off"
+    """It forms a partition without quorum together with other nodes."""
     HUNG = "not responding"
     NO_QUORUM = "no quorum"
     SEPARATE = "separate cluster"
@@ -163,7 +166,9 @@ def _outside_condition(ring: Ring, view: NodeView) -> NodeCondition:
     has_own_partition = view.is_responding and bool(view.members) and set(view.members).isdisjoint(ring.members)
     if not ring.quorate:
         return NodeCondition.NO_QUORUM if has_own_partition and view.is_quorum_known else NodeCondition.UNKNOWN
-    return NodeCondition.SEPARATE if has_own_partition and view.quorate else NodeCondition.LOST
+    if has_own_partition and view.quorate:
+        return NodeCondition.SEPARATE
+    return NodeCondition.CUT_OFF if view.name in split_off(ring) else NodeCondition.LOST
 
 
 def _fencing_condition(state: Pacemaker, node: PacemakerNode) -> NodeCondition | None:

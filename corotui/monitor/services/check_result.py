@@ -1,6 +1,6 @@
 """The result of a service's check: the operator's own request, which shows whether a started service serves."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import field
 from enum import StrEnum
 
@@ -38,11 +38,6 @@ class ServiceCheckResult:
     """When the check ended, in Unix seconds by this machine's clock; None if it has not run."""
 
 
-def failing_services(results: Iterable[ServiceCheckResult]) -> frozenset[str]:
-    """Return the services that every view shows as down, although Pacemaker has started them."""
-    return frozenset(result.service for result in results if result.outcome is CheckOutcome.FAILED)
-
-
 def shown_state(service: PacemakerService, failing: Collection[str]) -> ServiceState:
-    """Return a service's state for JSON, metrics and the history. `failing` is the result of `failing_services`."""
+    """Return a service's state for JSON, metrics and the history. `failing` is `Ring.failing_services`."""
     return ServiceState.DOWN if service.name in failing else service.state_for_clients

@@ -1,7 +1,7 @@
 """Decides which checks run, and where, and turns their results into findings and events.
 
 A check runs on the node that provides its service, only while Pacemaker reports the service as started there, and only
-after the user has approved it. `cluster_health` derives the verdict from the results.
+after the user has approved it. `cluster_verdict` derives the verdict from the results.
 """
 
 import asyncio

@@ -49,6 +49,14 @@ def describe_disabled_addresses(ring: Ring) -> str:
     return f"Clients cannot connect through {names}, which {'are' if addresses[1:] else 'is'} disabled."
 
 
+def describe_tested_clients(ring: Ring) -> str:
+    """Return what a diagnosis without a problem knows about the clients, or "" if there are no services."""
+    if disabled := describe_disabled_addresses(ring):
+        return disabled
+    advice = HOW_TO_ADD if untested_services(ring) else ""
+    return f"{describe_coverage(ring)} {advice}".strip()
+
+
 def describe_no_failure(ring: Ring) -> str:
     """Return the sentence for a cluster without troubles. It names the program whose word that is."""
     if ring.services:

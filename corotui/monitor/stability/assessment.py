@@ -15,6 +15,7 @@ from corotui.monitor.stability.lines import RingLines
 from corotui.monitor.stability.memberships import total_outages
 from corotui.monitor.stability.merging import merged_past
 from corotui.monitor.stability.model import RECENT, RingPast, Stability, clipped, united
+from corotui.monitor.stability.restart_loops import looping_daemon
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
 from corotui.monitor.stability.running import ring_setup
 from corotui.ssh.fanout import Shells, on_nodes
@@ -66,7 +67,13 @@ def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) 
         {node: log.booted_at for node, log in logs.items() if log.booted_at is not None},
         {node: log.ahead for node, log in logs.items()},
         not logs or any(logs_links(view) for view in ring.nodes if view.name in logs),
+        _restart_loops(logs, now),
     )
+
+
+def _restart_loops(logs: Mapping[str, NodeLog], now: float) -> Mapping[str, str]:
+    daemons = {node: looping_daemon(log.daemon_events, log.booted_at, now) for node, log in sorted(logs.items())}
+    return frozendict({node: daemon for node, daemon in daemons.items() if daemon})
 
 
 def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:

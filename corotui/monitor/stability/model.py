@@ -320,6 +320,8 @@ class Stability:
     """The seconds by which each node's clock is ahead of this machine's."""
     logs_links: bool = field(default=True, metadata=TRANSIENT)
     """False if no node logs the failures of its links."""
+    restart_loops: Mapping[str, str] = field(default=frozendict(), metadata=TRANSIENT)
+    """For each node on which corosync or Pacemaker keeps ending, the name of that daemon."""
 
     def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
         """Return the disturbances of these kinds that were not planned."""

@@ -24,3 +24,9 @@ def overdue_in(times: Sequence[float], now: float) -> float:
 def is_overdue(times: Sequence[float], now: float) -> bool:
     """True if something that happened at these times should have happened again by now."""
     return overdue_in(times, now) < 0
+
+
+def has_rhythm(times: Sequence[float]) -> bool:
+    """True if the last three pauses between these times are about equal."""
+    pauses = [later - earlier for earlier, later in pairwise(times[-4:])]
+    return len(pauses) == 3 and max(pauses) <= 1.25 * min(pauses) + 2

@@ -1,4 +1,4 @@
-"""Reads one node's lines about corosync and fencings. The time does not depend on the size of the journal."""
+"""Reads one node's lines about corosync, fencings and restarts. The journal's size does not affect the time."""
 
 import re
 import time
@@ -15,6 +15,7 @@ from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
 from corotui.monitor.stability.lines import EXPLAINING_KINDS
 from corotui.monitor.stability.model import RECENT
+from corotui.monitor.stability.restart_loops import DAEMON_KINDS
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.kinds import LogKind
@@ -32,7 +33,7 @@ _LIMITS = ("50000", "15")
 _FIRST_MEMBERSHIP = 60.0  # seconds within which a starting corosync has formed a membership of its own
 _COPY = 0.1  # seconds within which the journal gets a message twice, from syslog and from stderr
 
-_PHRASES = "|".join(phrases_of(_KINDS, ("corosync", "corotui", "pacemaker-fenced", "systemd")))
+_PHRASES = "|".join(phrases_of((*_KINDS, *DAEMON_KINDS), ("corosync", "corotui", "pacemaker-fenced", "systemd")))
 _UNIT = "corosync.service"
 _BOOTED = "f77379a8490b408bbe5f6940505a777b"  # the ID of "Journal started"
 _SHUT_DOWN = "Journal stopped"  # journald's last line
@@ -55,7 +56,7 @@ ring_log() (
             SYSLOG_IDENTIFIER=corosync SYSLOG_IDENTIFIER=corotui _UID=0 \
             SYSLOG_IDENTIFIER=pacemaker-fenced SYSLOG_IDENTIFIER=stonith-ng \
             + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver \
-            + _PID=1 UNIT={_UNIT} || echo failed
+            + _PID=1 UNIT={_UNIT} UNIT=pacemaker.service || echo failed
     }} | awk -v most="$2" -v first="${{first%% *}}" -v phrases={command(_PHRASES)} '
         BEGIN {{ count = split(phrases, phrase, "|") }}
         $0 == "failed" {{ failed = 1; exit }}
@@ -113,16 +114,17 @@ class NodeLog:
     """True if the journal has no membership at all, although it reaches back to the start of corosync."""
     reset_after: float | None = None
     """The time of the last line of the previous boot, if that boot ended without a shutdown."""
+    daemon_events: tuple[LogEvent, ...] = ()
+    """The stops and crashes of corosync and Pacemaker, and corotui's changes."""
 
     def continued(self, newer: NodeLog) -> NodeLog:
         """Return both logs as one. A journal in memory has lost its lines after a reboot."""
-        first = newer.events[0].line.at if newer.events else float("inf")
-        earlier = [event for event in self.events if event.line.at < first]
         is_joined = newer.since <= self.until or newer.has_booted(self)
         return replace(
             newer,
             since=min(self.since, newer.since) if is_joined else newer.since,
-            events=(*earlier, *newer.events),
+            events=_joined(self.events, newer.events),
+            daemon_events=_joined(self.daemon_events, newer.daemon_events),
             suppressed=tuple(dict.fromkeys((*self.suppressed, *newer.suppressed))),
             reset_after=newer.reset_after or self.reset_after,
         )
@@ -131,10 +133,17 @@ class NodeLog:
         """Return the log without its older lines."""
         events = tuple(event for event in self.events if event.at >= oldest)
         suppressed = tuple(at for at in self.suppressed if at >= oldest)
-        return replace(self, since=max(self.since, oldest), events=events, suppressed=suppressed)
+        of_daemons = tuple(event for event in self.daemon_events if event.at >= oldest)
+        since = max(self.since, oldest)
+        return replace(self, since=since, events=events, suppressed=suppressed, daemon_events=of_daemons)
 
     def has_booted(self, earlier: NodeLog) -> bool:
         return self.booted_at is not None and self.booted_at > earlier.until
+
+
+def _joined(older: Sequence[LogEvent], newer: Sequence[LogEvent]) -> tuple[LogEvent, ...]:
+    first = newer[0].line.at if newer else float("inf")
+    return (*(event for event in older if event.line.at < first), *newer)
 
 
 async def read_ring_log(shell: Shell, age: float, purpose: Purpose = Purpose.WORK) -> NodeLog | None:
@@ -178,6 +187,7 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
         older_ring=older[0].ring if older else "",
         is_silent=started_at is not None and first[0].at < started_at < now - _FIRST_MEMBERSHIP,
         reset_after=ended_with[0].at if was_reset else None,
+        daemon_events=tuple(replace(event, clock_offset=ahead) for event in _daemon_events(lines)),
     )
 
 
@@ -189,12 +199,22 @@ def journal_log(node: str, lines: Sequence[LoggedLine], until: float, ahead: flo
     return NodeLog(node, lines[0].at - ahead, until, events, ahead=ahead)
 
 
+def _parsed(lines: Iterable[LoggedLine]) -> Iterable[LogEvent]:
+    return parse_events(
+        LogLine(line.at, line.node, line.program, line.text, line.pid, source=JOURNAL) for line in lines
+    )
+
+
+def _daemon_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
+    events = _parsed(line for line in lines if line.program in ("systemd", "corotui"))
+    return [event for event in events if event.kind in DAEMON_KINDS]
+
+
 def _distinct_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
     """Return the events without the journal's copies, and without the start that `corosync -t` logs."""
     seen: dict[object, float] = {}
     events = []
-    logged = (LogLine(line.at, line.node, line.program, line.text, line.pid, source=JOURNAL) for line in lines)
-    for event in parse_events(logged):
+    for event in _parsed(lines):
         key = (event.kind, event.node_id, event.link, event.ring, event.target, event.client)
         if event.kind is LogKind.UNIT_DIED and event.unit != _UNIT:
             continue

@@ -57,7 +57,7 @@ class StabilityWatch:
         self._signaled.set()
 
     def note_failing(self, services: frozenset[str]) -> None:
-        """Show these started services as down from the next state on, because their checks fail."""
+        """Show these started services as down from the next state on, because their checks or probes fail."""
         self._readings.failing = services
 
     def note_event(self, event: RingEvent) -> None:
@@ -179,8 +179,9 @@ def _continued(interval: Interval, read_until: Mapping[str, float], now: float) 
 
 
 def _signs(ring: Ring) -> object:
-    """Return the parts of the cluster state that a disturbance changes."""
-    return [
+    """Return the parts of the cluster state that a disturbance or a restart of Pacemaker changes."""
+    views = [
         (view.reachable, view.running, view.ring_id, view.quorate, view.token_losses, view.retransmits, view.last_pause)
         for view in ring.nodes
     ]
+    return views, ring.members_without_pacemaker

@@ -18,7 +18,7 @@ from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.collect.gather import gather, sample_again
 from corotui.diagnosis.doctor.examine import examine
 from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
-from corotui.monitor.health import cluster_health
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.fanout import Shells
 from tests.support.recorded_evidence import CLUSTER, conf_of, cut_off, findings, no_sleep, remove_from_ring
 
@@ -148,7 +148,7 @@ async def test_name_that_corosync_does_not_use_is_only_a_risk_while_a_node_is_do
 async def test_risk_is_not_the_next_step_while_there_is_a_problem(nodes, role: Role, is_offered: bool) -> None:
     context = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), sleep=no_sleep)).case.context
     risk = warning("authkey-readable", "node1", remedies=(Remedy("fix", "node1", ("true",)),), role=Role.RISK)
-    step = guide(context, [warning("link-flaps", role=role), risk], cluster_health(context.ring))
+    step = guide(context, [warning("link-flaps", role=role), risk], cluster_verdict(context.ring))
     assert (step.finding is not None) == is_offered
 
 

@@ -4,16 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cli.diagnosis import diagnosis_exit_code
+from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
-from corotui.monitor.health import Health, HealthKind, HealthProblem
-from corotui.monitor.model import ClientAttempt
-from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
+from corotui.monitor.health import HealthKind
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
-from corotui.monitor.services.probes import probe_findings
+from corotui.monitor.services.coverage import describe_tested_clients
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.fanout import Shells
 from tests.support import overviews
+from tests.support.console_states import FIREWALL
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import CLUSTER, conf_of, findings, no_sleep, recorded_nodes
 
@@ -41,16 +41,18 @@ async def test_failed_check_is_a_certain_error_that_a_report_keeps(database) -> 
     assessment = read_document(page.encode(), "report.html").diagnose()
     finding = assessment.guidance.finding
     assert (finding.code, finding.certain, "read-only" in finding.what) == ("service-check-failed", True, True)
-    assert diagnosis_exit_code(assessment.findings) == 1
-    assert assessment.health.has(HealthKind.CHECK_FAILED)
-    assert not assessment.health.has(HealthKind.SERVICE_DOWN), "one outage has one reason"
+    verdict = cluster_verdict(assessment.ring, assessment.findings)
+    assert verdict.exit_code == 1
+    assert verdict.has(HealthKind.CHECK_FAILED)
+    assert not verdict.has(HealthKind.SERVICE_DOWN), "one outage has one reason"
 
 
 async def test_check_that_did_not_run_is_neither_an_outage_nor_a_success(database) -> None:
     bundle = await bundle_with(database, ServiceCheckResult("pgsql", CheckOutcome.NOT_RUN, "node2", "not found"))
     assessment = bundle.diagnose()
-    assert diagnosis_exit_code(assessment.findings) == 0
-    assert assessment.health.has(HealthKind.CHECK_NOT_RUN)
+    verdict = cluster_verdict(assessment.ring, assessment.findings)
+    assert verdict.exit_code == 0
+    assert verdict.has(HealthKind.CHECK_NOT_RUN)
     assert "pass" not in assessment.guidance.impact
 
 
@@ -58,7 +60,7 @@ async def test_doctor_and_report_say_that_clients_are_not_tested(database) -> No
     bundle = await bundle_with(database)
     ring = overviews.database().ring
     assert "not tested" in describe_tested_clients(ring)
-    assert "not tested" in describe_impact(ring, Health(()), has_pacemaker=True, has_outage=False)
+    assert "not tested" in cluster_verdict(ring).effect
     assert "not tested" in render_page(bundle, ())
 
 
@@ -72,10 +74,5 @@ async def test_clone_that_also_runs_beside_its_address_is_not_said_to_run_elsewh
 
 def test_outage_of_a_started_service_is_only_probable() -> None:
     """The firewall may block a port for statistics, while clients use another one."""
-    health = Health((HealthProblem(HealthKind.SERVICE_DOWN, "pgsql"),))
-    assert "probably" in describe_impact(overviews.database().ring, health, has_pacemaker=True, has_outage=False)
-
-
-def test_failed_probe_states_only_what_this_machine_has_seen() -> None:
-    (finding,) = probe_findings({"web": ClientAttempt("TCP port 80 of web", "Connection refused")})
-    assert finding.certain
+    closed = replace(FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
+    assert "probably" in cluster_verdict(overviews.database().ring, [closed]).effect

@@ -3,7 +3,6 @@
 import html
 import time
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from xml.etree import ElementTree as ET
@@ -28,13 +27,12 @@ from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
-from corotui.monitor.health import Health, cluster_health
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, RingEvent
-from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.pacemaker_checks.codes import UNCLEAN
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold
@@ -395,7 +393,7 @@ async def test_first_promotion_is_awaited_after_a_start(scene: Scene, age: int, 
             node = replace(node, pacemaker=replace(state, resources=resources))
         nodes.append(node)
     context = replace(scene.found.case.context, nodes=tuple(nodes))
-    step = guide(context, scene.found.findings, cluster_health(context.ring))
+    step = guide(context, scene.found.findings, cluster_verdict(context.ring))
     assert bool(step.awaited) == is_awaited
 
 
@@ -472,11 +470,9 @@ async def test_service_on_a_silent_node_is_not_called_running_before_pacemaker_h
         scene.found.case.context.ring, next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
     )
     (primary,) = [node for service in ring.services for node in service.main.promoted]
-    health = Health(())
-    impact = partial(describe_impact, health=health, has_pacemaker=True, has_outage=False)
     silent = tuple(replace(view, reachable=view.name != primary) for view in ring.nodes)
-    assert "as started" in impact(ring)
-    assert "as started" not in impact(replace(ring, nodes=silent))
+    assert "as started" in cluster_verdict(ring).effect
+    assert "as started" not in cluster_verdict(replace(ring, nodes=silent)).effect
 
 
 async def test_primary_without_a_standby_is_not_just_called_running(scene: Scene) -> None:
@@ -485,7 +481,7 @@ async def test_primary_without_a_standby_is_not_just_called_running(scene: Scene
     await scene.guidance()
     state = next(node.pacemaker for node in scene.found.nodes if node.pacemaker)
     ring = with_pacemaker(scene.found.case.context.ring, state)
-    assert "no standby" in describe_impact(ring, Health(()), has_pacemaker=True, has_outage=False)
+    assert "no standby" in cluster_verdict(ring).effect
 
 
 async def test_member_whose_links_and_ssh_have_just_failed_is_awaited(scene: Scene) -> None:

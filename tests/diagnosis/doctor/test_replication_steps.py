@@ -22,12 +22,13 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.engine.approve.approval import required_flags
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS
 from corotui.engine.predict.impact import Impact
-from corotui.monitor.health import HealthState, cluster_health
+from corotui.monitor.health import HealthState
 from corotui.monitor.model import ClientAttempt, NodeView, Ring
-from corotui.monitor.overview.client_impact import describe_impact, describe_tested_clients
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.coverage import describe_tested_clients
 from corotui.monitor.services.probes import with_attempts
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, RingPast
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.facts.model import Firewall, NodeFacts
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.holds import RepairHold
@@ -78,8 +79,8 @@ def test_enabling_the_address_follows_a_repair_and_precedes_the_steps_for_blocke
     repair = Remedy("repair it", manual="Repair it.")
     link = Finding(Severity.WARNING, "link-down", "It is broken.", remedies=(repair,), basis=SEEN)
     findings = [blocked_writes(ring, names), finding_of(ring, "resource-standby-unfit")]
-    assert guide(context_of(ring), findings, cluster_health(ring)).finding == findings[1]
-    assert guide(context_of(ring), [*findings, link], cluster_health(ring)).finding == link
+    assert guide(context_of(ring), findings, cluster_verdict(ring)).finding == findings[1]
+    assert guide(context_of(ring), [*findings, link], cluster_verdict(ring)).finding == link
 
 
 @pytest.mark.parametrize("is_declared_dead", [False, True])
@@ -87,7 +88,7 @@ def test_blocked_writes_come_before_a_node_only_if_it_was_declared_dead(is_decla
     ring = ring_with(ReplicaState.DISCONNECTED, blocks_writes=True)
     power_on = Remedy("power on node1", manual="Use the BMC.", decides=is_declared_dead)
     lost = Finding(Severity.ERROR, "node-unreachable", "It is off.", node="node1", remedies=(power_on,), basis=SEEN)
-    step = guide(context_of(ring), [lost, blocked_writes(ring)], cluster_health(ring)).finding
+    step = guide(context_of(ring), [lost, blocked_writes(ring)], cluster_verdict(ring)).finding
     assert step.code == ("writes-blocked" if is_declared_dead else "node-unreachable")
 
 
@@ -105,7 +106,7 @@ def test_step_for_a_failed_probe_is_to_enable_the_only_address(is_disabled: bool
 @pytest.mark.parametrize("is_disabled", [False, True])
 def test_disabled_address_is_named_although_there_is_no_problem(is_disabled: bool) -> None:
     ring = ring_with(ReplicaState.IN_SYNC, DISABLED_VIP if is_disabled else VIP)
-    assert cluster_health(ring).state is HealthState.HEALTHY
+    assert cluster_verdict(ring).state is HealthState.HEALTHY
     assert (VIP.name in describe_tested_clients(ring)) is is_disabled
     assert (VIP.name in check_line("db", ring)) is is_disabled
 
@@ -123,7 +124,7 @@ def test_unknown_replication_has_a_step() -> None:
 @pytest.mark.parametrize("is_disabled", [False, True])
 def test_disabled_address_is_in_the_effect_and_the_step_for_disconnected_standbys(is_disabled: bool) -> None:
     ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP if is_disabled else VIP)
-    impact = describe_impact(ring, cluster_health(ring), has_pacemaker=True, has_outage=False)
+    impact = cluster_verdict(ring).effect
     step = finding_of(ring, "resource-standby-unfit").remedies[0]
     assert (VIP.name in impact, VIP.name in step.manual) == (is_disabled, is_disabled)
 
@@ -145,19 +146,20 @@ def test_wrong_list_of_standbys_is_corrected_before_it_is_given_up(names, state,
 @pytest.mark.parametrize("has_outage", [False, True])
 def test_disabled_address_stays_in_the_effect_once_the_writes_hang(has_outage: bool) -> None:
     ring = ring_with(ReplicaState.DISCONNECTED, DISABLED_VIP, blocks_writes=True)
-    assert VIP.name in describe_impact(ring, cluster_health(ring), has_pacemaker=True, has_outage=has_outage)
+    verdict = cluster_verdict(ring)
+    assert VIP.name in (verdict.effect_beyond_outage if has_outage else verdict.effect)
 
 
 def test_repair_of_a_standby_is_the_next_step_while_the_writes_hang() -> None:
     ring = ring_with(ReplicaState.DISCONNECTED, blocks_writes=True)
     unfit = finding_of(ring, "resource-standby-unfit")
-    assert guide(context_of(ring), [blocked_writes(ring), unfit], cluster_health(ring)).finding == unfit
+    assert guide(context_of(ring), [blocked_writes(ring), unfit], cluster_verdict(ring)).finding == unfit
 
 
 def test_release_of_the_writes_is_never_the_next_step_nor_a_line_to_paste() -> None:
     ring = ring_with(ReplicaState.DISCONNECTED, blocks_writes=True)
     finding = blocked_writes(ring)
-    step = guide(context_of(ring), [finding], cluster_health(ring))
+    step = guide(context_of(ring), [finding], cluster_verdict(ring))
     assert (step.is_automatic, step.alternative.suspends) == (False, "pgsql")
     assert "ALTER SYSTEM" in step.alternative.commands[0]
     assert "ALTER SYSTEM" not in str([finding.to_json(), *remedies_lines(finding.remedies)])
@@ -234,7 +236,7 @@ def test_galera_member_that_may_have_other_writes_is_held_before_it_is_powered_o
     context = galera_without_node3(NOW - 600, left)
     lost = Finding(Severity.ERROR, "node-unreachable", "x", node="node3", basis=SEEN)
     lost = replace(lost, remedies=(Remedy("power on node3", manual="Use the BMC."),))
-    step = guide(context, [lost, *data_findings(context)], cluster_health(context.ring))
+    step = guide(context, [lost, *data_findings(context)], cluster_verdict(context.ring))
     assert step.remedy.pacemaker_nodes == (("node3",) if is_held else ())
     assert step.is_automatic is is_held
 

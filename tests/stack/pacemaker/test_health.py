@@ -4,16 +4,18 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from corotui.cli.commands.status import CheckState, check_line, check_state
-from corotui.cli.ring_output import ring_exit_code
+from corotui.cli.commands.status import check_line
 from corotui.cluster.finding import PacemakerChange, Severity
-from corotui.monitor.health import HealthKind, cluster_health, ring_document
+from corotui.monitor.health import HealthKind
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker_checks.failover import alternatives
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.pacemaker_checks.obstacle_text import delete_meta
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind
 from corotui.monitor.pacemaker_checks.view import brief_view
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.verdict.document import ring_document
+from corotui.monitor.verdict.model import CheckState
 from tests.support.cibs import (
     NODES,
     PAF_CONSTRAINTS,
@@ -58,13 +60,17 @@ async def status(tools: Tools, text: str) -> Ring:
 @pytest.mark.parametrize(("score", "state"), [(1000, CheckState.OK), (-1000, CheckState.WARNING)])
 async def test_check_warns_if_no_standby_could_take_over(tools: Tools, score: int, state: CheckState) -> None:
     ring = await status(tools, database(tools, score))
-    assert (check_state(ring), ring_exit_code(ring)) == (state, 0)
-    assert cluster_health(ring).has(HealthKind.NO_SUCCESSOR) == (score < 0)
+    assert (cluster_verdict(ring).check_state, cluster_verdict(ring).exit_code) == (state, 0)
+    assert cluster_verdict(ring).has(HealthKind.NO_SUCCESSOR) == (score < 0)
 
 
 async def test_one_stopped_service_makes_the_cluster_unhealthy(tools: Tools) -> None:
     ring = await status(tools, database(tools, constraints=ban("web", *NODES)))
-    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.WARNING)
+    assert (ring_document(ring)["healthy"], cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (
+        False,
+        1,
+        CheckState.WARNING,
+    )
 
 
 @pytest.mark.parametrize("fault", ["banned", "failed", "unfenceable", "no failover"])
@@ -86,7 +92,7 @@ async def test_loss_of_the_only_service_is_critical_although_its_address_runs(to
     group = f'<group id="site">{primitive("vip", "ocf:heartbeat:IPaddr2")}{primitive("web")}</group>'
     ring = await status(tools, tools.started(cib(group, ban("web", *NODES))))
     assert [bool(resource.nodes) for resource in ring.pacemaker.service_resources] == [True, False]
-    assert check_state(ring) is CheckState.CRITICAL
+    assert cluster_verdict(ring).check_state is CheckState.CRITICAL
 
 
 async def test_command_for_a_disabled_fence_device_names_it(tools: Tools) -> None:
@@ -107,7 +113,11 @@ async def test_failed_primary_is_critical_and_the_first_error(tools: Tools, code
     text = edited(database(tools), ".//nvpair[@name='maintenance-mode']", value=maintenance)
     text = with_result(text, "db", "node1", "monitor", code)
     ring = await status(tools, text)
-    assert (ring_document(ring)["healthy"], ring_exit_code(ring), check_state(ring)) == (False, 1, CheckState.CRITICAL)
+    assert (ring_document(ring)["healthy"], cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (
+        False,
+        1,
+        CheckState.CRITICAL,
+    )
     assert " db " in check_line("shop", ring)
     first, *_ = await tools.diagnose(text)
     assert (first.severity, first.place) == (Severity.ERROR, "db")

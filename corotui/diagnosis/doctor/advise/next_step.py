@@ -18,12 +18,13 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.forced_quorum import QUORUM_FORCED
-from corotui.monitor.health import Health, HealthState, flapping_now
+from corotui.monitor.health import HealthState, flapping_now
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.pacemaker_checks.codes import HELD, NOT_JOINED, PACEMAKER_UNKNOWN, RUNS_TWICE, UNCLEAN
 from corotui.monitor.pacemaker_checks.fencing import fencing_obstacle
 from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.verdict.model import Verdict
 from corotui.stack.pacemaker.bootstrap import waiting_bootstrap
 from corotui.stack.pacemaker.partitions import describe_splits
 from corotui.stack.pacemaker.replica import ReplicaState
@@ -42,12 +43,12 @@ _CONDITIONAL = (Urgency.QUORUM_DEVICE, Urgency.UNEXPLAINED_OUTAGE)
 """These apply only in some situations. Otherwise the severity of the finding decides."""
 
 
-def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health) -> Guidance:
+def guide(context: DiagnosisContext, findings: Sequence[Finding], verdict: Verdict) -> Guidance:
     """Return the outage and the next step."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
     view = pacemaker_view(context)
     outage = " ".join((*_splits(state, findings), *_lacks(context, state), *_blockers(context, state, view)))
-    is_healthy = health.state in (HealthState.HEALTHY, HealthState.AT_RISK) and not flapping_now(context.ring)
+    is_healthy = verdict.state in (HealthState.HEALTHY, HealthState.AT_RISK) and not flapping_now(context.ring)
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     if any(finding.role is Role.PROBLEM for finding in findings):
         candidates = [finding for finding in candidates if finding.role is not Role.RISK]

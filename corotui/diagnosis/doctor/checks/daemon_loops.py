@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.pacemaker_checks.failures import quotation
-from corotui.monitor.stability.recurrence import GRACE, is_overdue, overdue_in
+from corotui.monitor.stability.recurrence import GRACE, has_rhythm, is_overdue, overdue_in
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
 
 PACEMAKER_RESTARTS = "pacemaker-restarts"
@@ -87,9 +87,7 @@ def _pauses(series: Sequence[DaemonEnd]) -> list[float]:
 
 
 def _has_rhythm(ends: Sequence[DaemonEnd]) -> bool:
-    """True if the last three pauses are about equal."""
-    pauses = _pauses(ends[-4:])
-    return len(pauses) == 3 and max(pauses) <= 1.25 * min(pauses) + 2
+    return has_rhythm([end.at for end in ends])
 
 
 def _is_failed_start(end: DaemonEnd) -> bool:

@@ -6,17 +6,18 @@ from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
-from corotui.monitor.health import HealthKind, cluster_health, describe_problems, pacemaker_problems
+from corotui.monitor.health import HealthKind, describe_problems, pacemaker_problems
 from corotui.monitor.membership import DEVICE_NOT_VOTING
 from corotui.monitor.pacemaker_checks.unwatched import can_check, is_unwatched
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.verdict.decide import cluster_verdict
 
 
 def missing_votes(context: DiagnosisContext) -> Iterator[Finding]:
     """`qdevice-no-vote`: the vote counts are complete, but the quorum device does not vote for a node."""
     if not context.ring.healthy or any(item.code.startswith(("qdevice-", "qnetd-")) for item in context.found):
         return
-    if problems := [item for item in cluster_health(context.ring).problems if item.kind is HealthKind.VOTES]:
+    if problems := [item for item in cluster_verdict(context.ring).problems if item.kind is HealthKind.VOTES]:
         yield Finding(
             Severity.WARNING,
             DEVICE_NOT_VOTING,

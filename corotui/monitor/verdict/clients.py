@@ -3,50 +3,49 @@
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list
-from corotui.monitor.health import Health, HealthKind
+from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring
-from corotui.monitor.overview.nodes import OverviewNode, overview_nodes
+from corotui.monitor.overview.nodes import OverviewNode
 from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
-from corotui.monitor.services.check_result import failing_services
 from corotui.monitor.services.coverage import (
-    HOW_TO_ADD,
     describe_coverage,
     describe_disabled_addresses,
     passing_services,
-    untested_services,
 )
+from corotui.monitor.verdict.model import Verdict
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
 
 _MAX_NAMES = 3
 _UNKNOWN = "It is not known whether clients are affected."
-_EVIDENT = (HealthKind.SPLIT, HealthKind.PMXCFS_FAILED, HealthKind.GUEST_DOWN)
+_EVIDENT = (HealthKind.SPLIT, HealthKind.PMXCFS_FAILED)
 """The problems whose own finding says what they do to clients."""
+_DOWN = (HealthKind.SERVICE_DOWN, HealthKind.GUEST_DOWN)
 _DOUBTS = (
-    *(HealthKind.NO_PRIMARY, HealthKind.WRITES_BLOCKED, HealthKind.NODE_UNCLEAN, HealthKind.PROBE_FAILED),
+    *(HealthKind.NO_PRIMARY, HealthKind.WRITES_BLOCKED, HealthKind.NODE_UNCLEAN),
     *(HealthKind.NO_RESPONSE, HealthKind.QUORUM_UNKNOWN, HealthKind.UNKNOWN, HealthKind.GUEST_UNKNOWN),
 )
 
 
-def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outage: bool) -> str:
-    """Return the effect on clients, or "" if the outage or the problem's own finding has the answer."""
-    if health.has(HealthKind.ACTIVE_TWICE):
+def describe_effect(ring: Ring, nodes: Sequence[OverviewNode], verdict: Verdict, *, is_outage_known: bool) -> str:
+    """Return the effect on clients, or "" if the known outage or the problem's own finding has the answer."""
+    if verdict.has(HealthKind.ACTIVE_TWICE):
         return "If two copies are running, clients can reach either, and their data can diverge."
-    if health.has(*_EVIDENT):
+    if verdict.has(*_EVIDENT):
         return ""
     # A disabled address can be the reason for the outage or the failed check, so it must stay in view.
     disabled = describe_disabled_addresses(ring)
-    if has_outage:
+    if is_outage_known:
         return disabled
-    if failure := _describe_failure(ring, health):
+    if failure := _describe_failure(ring, verdict):
         return f"{failure} {disabled}".strip()
-    if health.has(*_DOUBTS):
+    if verdict.has(*_DOUBTS):
         return disabled or _UNKNOWN
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.KNOWN:
-        return _describe_services(ring)
-    if health.has(HealthKind.PACEMAKER_STOPPED):
+        return _describe_services(ring, nodes)
+    if verdict.has(HealthKind.PACEMAKER_STOPPED):
         return "Pacemaker is stopped, so clients probably cannot use its services."
-    if has_pacemaker:
+    if ring.pacemaker is not None or any(view.has_pacemaker and view.reachable for view in ring.nodes):
         return _UNKNOWN
     if ring.is_proxmox and ring.quorate:
         return "The cluster still has quorum."
@@ -57,33 +56,25 @@ def describe_impact(ring: Ring, health: Health, *, has_pacemaker: bool, has_outa
     return "No services are configured."
 
 
-def describe_tested_clients(ring: Ring) -> str:
-    """Return what a diagnosis without a problem knows about the clients, or "" if there are no services."""
-    if disabled := describe_disabled_addresses(ring):
-        return disabled
-    advice = HOW_TO_ADD if untested_services(ring) else ""
-    return f"{describe_coverage(ring)} {advice}".strip()
-
-
-def _describe_failure(ring: Ring, health: Health) -> str:
-    if down := [item.subject for item in health.problems if item.kind is HealthKind.SERVICE_DOWN and item.subject]:
+def _describe_failure(ring: Ring, verdict: Verdict) -> str:
+    if down := [item.subject for item in verdict.problems if item.kind in _DOWN and item.subject]:
         # For a started service, the outage is a conclusion: a closed port need not be the one that clients use.
         is_inferred = any(service.is_working for service in ring.services if service.name in down)
         names = format_list(list(dict.fromkeys(down)), most=_MAX_NAMES)
         return f"Clients probably cannot use {names}." if is_inferred else f"Clients cannot use {names}."
-    if failing := sorted(failing_services(ring.checks)):
+    if failing := sorted(ring.failing_services):
         return f"Clients of {format_list(failing, most=_MAX_NAMES)} are probably affected."
     return ""
 
 
-def _describe_services(ring: Ring) -> str:
+def _describe_services(ring: Ring, nodes: Sequence[OverviewNode]) -> str:
     wanted = [service for service in ring.services if service.state is not ServiceState.DISABLED]
     if not wanted:
         return "Pacemaker runs no services."
     if not all(service.is_working for service in wanted):
         return _UNKNOWN
     # Pacemaker reports a dead node's services as started until the membership changes.
-    silent = {node.pacemaker_name for node in overview_nodes(ring) if node.has_ssh_fault or _is_cut_off(node)}
+    silent = {node.pacemaker_name for node in nodes if node.has_ssh_fault or _is_cut_off(node)}
     if any(silent.intersection(service.main.serving) for service in wanted):
         return _UNKNOWN
     if disabled := describe_disabled_addresses(ring):
