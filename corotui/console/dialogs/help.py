@@ -5,7 +5,8 @@ from collections.abc import Collection, Sequence
 from corotui.console.dialogs.base import Dialog
 from corotui.console.help_topics import HelpTopic
 from corotui.console.keymap.actions import ACTIONS
-from corotui.console.keys import LETTERS, KeyBinding, display_key
+from corotui.console.keys import LETTERS, KeyBinding, KeyScope, display_key
+from corotui.console.navigation import TABS
 from corotui.console.render.layout import (
     GLYPHS,
     RenderContext,
@@ -20,6 +21,15 @@ lazy from corotui.console.dialogs.manual import ManualSearchDialog
 
 _COLUMN = 7  # width of the label column, in cells
 _GRID_GAP = 2  # cells between two keys of a row
+_SCOPES = {
+    KeyScope.SCREEN: "This screen",
+    KeyScope.SELECTION: "The selection",
+    KeyScope.OTHER_SELECTION: "The selection",
+    KeyScope.CLUSTER: "The cluster",
+}
+_SCREENS = "Go to"
+_SCREEN_KEYS = (*(tab.key for tab in TABS), "d", "i", "left", "right", "escape")
+_GLOBAL = "Everywhere"
 _MEANINGS = {
     "done": "done",
     "running": "current",
@@ -75,20 +85,31 @@ class HelpDialog(Dialog[None]):
             context.note(glyphs) + context.note("In most terminals, dragging with Shift held selects text."),
         )
 
+    @property
+    def _groups(self) -> dict[str, Sequence[KeyBinding]]:
+        """The keys under their headings. A group without keys is left out."""
+        groups: dict[str, list[KeyBinding]] = {heading: [] for heading in (*_SCOPES.values(), _SCREENS, _GLOBAL)}
+        for key in self._own_keys:
+            groups[_SCOPES[key.scope]].append(key)
+        for key in self._global_keys:
+            groups[_SCREENS if key.key in _SCREEN_KEYS else _GLOBAL].append(key)
+        return {heading: keys for heading, keys in groups.items() if keys}
+
     def _layout_keys(self, context: RenderContext, height: int) -> tuple[list[Row], list[Row]]:
         """Return the most detailed list of key bindings that fits in `height` rows, and the omitted details."""
-        own_rows = self._render_keys(self._own_keys, context)
-        global_rows = self._render_keys(self._global_keys, context)
-        full = sections(own_rows, global_rows)
-        if len(full) <= height:
-            return full, []
-        global_grid = self._render_key_grid(self._global_keys, context)
-        global_details = self._render_keys([key for key in self._global_keys if key.help], context)
-        mixed = sections(own_rows, global_grid)
-        if len(mixed) <= height:
-            return mixed, global_details
-        own_grid = self._render_key_grid(self._own_keys, context)
-        return sections(own_grid, global_grid), sections(own_rows, global_details)
+        groups = self._groups
+        own = [heading for heading in groups if heading not in (_SCREENS, _GLOBAL)]
+        rows: list[Row] = []
+        explained: Sequence[str] = ()
+        for explained in (list(groups), own, []):
+            rows = []
+            for heading, keys in groups.items():
+                render = self._render_keys if heading in explained else self._render_key_grid
+                rows += [Row(StyledLine((heading, "strong"))), *render(keys, context)]
+            if len(rows) <= height:
+                break
+        details = [self._render_keys(keys, context) for heading, keys in groups.items() if heading not in explained]
+        return rows, sections(*details)
 
     def _display_key(self, key: KeyBinding) -> str:
         return display_key(key.shown_key, ascii=self.style_context.ascii)

@@ -26,7 +26,7 @@ from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
 from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
 from corotui.console.render.grid import FENCE_DEVICES, GridItem
-from corotui.console.render.header import diagnosed_troubles, is_planned_work
+from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import WIDE, Row, StyledLine
 from corotui.console.render.ring import LinkItem, render_events
 from corotui.console.service_check import check_key
@@ -34,11 +34,9 @@ from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.timeline_panel import TimelinePanel
 from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
-from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.overview.model import Overview, Trouble
+from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
-from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.state import WorkflowState
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
@@ -166,7 +164,7 @@ class OverviewPane(ClusterPane):
             self.ring.show_title(self.render_title(waiting, self.context_for(self.last_size.width)))
             return
         start_due_check(self.console, self.style_context.now())
-        self._arrange(ring, _with_diagnosed_outages(overview, diagnosed_troubles(state, ring)))
+        self._arrange(ring, overview)
         if self._active not in self.focus_order:  # its panel has gone
             had_focus = self.screen.focused in (None, self._active)
             self._active = self.ring.picture
@@ -419,12 +417,3 @@ class OverviewPane(ClusterPane):
         reason = "Select a service with several resources first." if subject is None else ""
         key = KeyBinding("space", "fold", partial(self._services.toggle, subject), "show or hide the members", reason)
         return replace(key, scope=KeyScope.OTHER_SELECTION) if reason else key
-
-
-def _with_diagnosed_outages(overview: Overview, troubles: Sequence[Trouble]) -> Overview:
-    """Return the overview in which the services that clients cannot use are down, as in the header."""
-    down = {name for trouble in troubles if trouble.kind is HealthKind.SERVICE_DOWN for name in trouble.names}
-    if not down:
-        return overview
-    rows = tuple(replace(row, state=ServiceState.DOWN) if row.name in down else row for row in overview.rows)
-    return replace(overview, rows=rows)

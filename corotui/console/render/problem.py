@@ -8,14 +8,12 @@ from corotui.cluster.phrasing import format_clock
 from corotui.console.render.labelled import Entry, as_sentence
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyleName
 from corotui.console.render.overview import stale_services_time
-from corotui.monitor.health import HealthKind, cluster_health, has_recurring_fault
+from corotui.monitor.health import HealthKind, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import LoggedLine, Ring
-from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
-from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.text import describe_counts, describe_last_departure
 from corotui.stack.logs.last_errors import without_decoration
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -35,14 +33,15 @@ def present_entries(
     if failover and not (causes and _is_blocked(ring)):  # a diagnosis says itself what Pacemaker is waiting for
         entries.append(Entry("Now", failover, "strong"))
     is_settled = not (entries or is_busy)  # otherwise the services are stale or changing
+    findings = _finding_entries(ring, context.now)
+    has_trouble = bool(findings) or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles)
+    effect = overview.verdict.effect
     if causes:
         entries += causes
-    elif findings := _finding_entries(ring, context.now):
-        if is_settled and (impact := _describe_impact(ring)):
-            entries.append(Entry("Clients", impact))
+    elif is_settled and has_trouble and effect and _has_clients(ring):
+        entries += [Entry("Clients", effect, "broken" if overview.verdict.has_outage else ""), *findings]
+    else:
         entries += findings
-    elif is_settled and (disabled := describe_disabled_addresses(ring)):
-        entries.append(Entry("Clients", disabled, "needs"))
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         entries.append(Entry("Unknown", _why_unread(ring), "needs"))
@@ -75,13 +74,10 @@ def _age_entries(ring: Ring, now: float) -> Iterator[Entry]:
         yield Entry("Old data", f"The services are shown as they were at {format_clock(taken_at)}.", "needs")
 
 
-def _describe_impact(ring: Ring) -> str:
-    """Return the effect on clients of a problem that has no diagnosis. The header already names an outage."""
-    if not ring.services:
-        return ""
-    health = cluster_health(ring)
-    has_outage = health.has(HealthKind.SERVICE_DOWN, HealthKind.NO_PRIMARY)
-    return describe_impact(ring, health, has_pacemaker=True, has_outage=has_outage)
+def _has_clients(ring: Ring) -> bool:
+    """False for corosync alone while it has quorum. The effect on clients is then no more than that there are none."""
+    has_pacemaker = any(view.has_pacemaker for view in ring.nodes) or ring.pacemaker is not None
+    return has_pacemaker or ring.is_proxmox or not ring.quorate
 
 
 def _advice(overview: Overview, context: RenderContext) -> Iterator[Entry]:
@@ -151,7 +147,8 @@ def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLi
     guidance = diagnosis.guidance
     entries = []
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
-    if not first.what.startswith(impact.removesuffix(".")):
+    is_repeated = first.what.startswith(impact.removesuffix("."))
+    if not is_repeated and (diagnosis.ring is None or _has_clients(diagnosis.ring)):
         entries.append(Entry("Clients", impact))
     entries.append(Entry("Cause", first.headline, "strong", _CAUSE_ROWS))
     effect = guidance.finding

@@ -144,7 +144,9 @@ def _render_detail(node: OverviewNode, additions: Additions) -> StyledLine:
     return additions.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
 
 
-def _node_card(node: OverviewNode, label: str, partition: Partition, additions: Additions, *, has_details: bool) -> _Column:
+def _node_card(
+    node: OverviewNode, label: str, partition: Partition, additions: Additions, *, has_details: bool
+) -> _Column:
     look = node_look(node, partition, additions)
     word: Piece = (look.word, "" if look.style == "verified" else look.style)
     state = StyledLine(look.glyph, " ", word, faint(" DC" if node.is_dc else ""))
