@@ -18,13 +18,18 @@ from corotui.console.render import network, software
 from corotui.console.render.details import render_node_details
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
+from corotui.console.render.labelled import render_entries
 from corotui.console.render.layout import Row
-from corotui.console.render.overview import render_nodes, render_problems, render_stability
+from corotui.console.render.link_graphs import render_link_graphs
+from corotui.console.render.overview import render_nodes, render_stability
+from corotui.console.render.picture.draw import draw_ring
+from corotui.console.render.problem import present_entries
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import StyleContext
-from corotui.console.themes import DARK
 from corotui.console.terminal.clipboard import Clipboard
+from corotui.console.themes import DARK
 from corotui.monitor.overview.model import make_overview
+from corotui.monitor.ring_shape import ring_shape
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_scenes import SCENES
@@ -54,8 +59,11 @@ def rows_of(state: WorkflowState) -> list[Row]:
     ]
     if state.ring is not None:
         overview = make_overview(state.ring)
-        rows += render_problems(state.ring, overview, context, most=3)
-        rows += render_nodes(state.ring, overview.nodes, context, is_open=True)
+        rows += render_entries(present_entries(state.ring, overview, context), context, 6)
+        rows += render_link_graphs(state.ring, {}, "1 hour", context, 12)
+        for height in (0, 24):
+            rows += map(Row, draw_ring(ring_shape(state.ring), context.width, height).lines)
+        rows += render_nodes(state.ring, overview.nodes, context)
         rows += render_stability(state.ring, context)
         for node in overview.nodes:
             rows += render_node_details(node, state.ring, overview, None, context)

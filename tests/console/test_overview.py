@@ -189,7 +189,7 @@ async def test_hint_does_not_name_a_key_that_keys_toml_gives_to_another_action(t
     file = tmp_path / "keys.toml"
     file.write_text(f"[ring]\n{entry}\n")
     async with console(overviews.database(), keymap=read_keymap(file)) as ui:
-        assert f"tested. {key} adds a check" in " ".join(ui.text.split())
+        assert f"tested. {key} adds a check" in ui.words
 
 
 async def test_overview_is_current_as_soon_as_it_is_shown_again() -> None:
@@ -273,7 +273,7 @@ def diagnosed(state, finding=console_states.FIREWALL, **fields):
 async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_the_step() -> None:
     state = diagnosed(console_states.ring(healthy=False))
     async with console(state) as ui:
-        assert state.diagnosis.guidance.title in " ".join(ui.text.split())
+        assert state.diagnosis.guidance.title in ui.words
         ui.workflow.guidance = state.diagnosis.guidance
         await ui.press("f", "y")
         await ui.until(lambda: "verify_fix" in ui.called)
@@ -289,7 +289,7 @@ async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
     state = diagnosed(replace(overviews.database(), ring=replace(ring, nodes=tuple(views))))
     async with console(state) as ui:
         assert "All links to node2 are down" in ui.text
-        assert state.diagnosis.guidance.title not in " ".join(ui.text.split())
+        assert state.diagnosis.guidance.title not in ui.words
 
 
 async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() -> None:
@@ -297,7 +297,7 @@ async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() ->
     impact = cluster_verdict(state.ring).effect
     async with console(state) as ui:
         assert "does not monitor pgsql" in impact
-        assert impact in " ".join(ui.text.split())
+        assert impact in ui.words
 
 
 @pytest.mark.parametrize("is_planned", [False, True])
@@ -316,7 +316,7 @@ async def test_wait_for_quorum_is_shown_once() -> None:
         assert ui.text.count("waiting for quorum") == 1
         guidance = replace(diagnosed(state).diagnosis.guidance, outage="Pacemaker is waiting for quorum.")
         await ui.become(diagnosed(state, guidance=guidance))
-        assert " ".join(ui.text.split()).count("waiting for quorum") == 1
+        assert ui.words.count("waiting for quorum") == 1
 
 
 async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
@@ -349,7 +349,7 @@ async def test_doctor_offers_a_retry_after_a_manual_step() -> None:
         ui.workflow.guidance = state.diagnosis.guidance
         await ui.press("3")
         await ui.become(replace(state, doctor=state.diagnosis.problems))
-        assert "press Enter to try again" in " ".join(ui.text.split())
+        assert "press Enter to try again" in ui.words
 
 
 async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too() -> None:

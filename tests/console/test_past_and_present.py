@@ -4,33 +4,31 @@ from dataclasses import replace
 
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
-from corotui.console.render.overview import render_problems
-from corotui.monitor.model import Ring
-from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.workflow.state import Step
 from tests.support import console_states, overviews, states
 from tests.support.console_states import NOW
+from tests.support.open_console import console
 from tests.support.stability import paused, with_past
 
 CONTEXT = RenderContext(120, NOW)
 
 
-def top_lines(ring: Ring) -> list:
-    return [row.line.pieces for row in render_problems(ring, make_overview(ring), CONTEXT, 2)]
+async def test_earlier_token_loss_is_labelled_as_past_and_leads_to_the_doctor() -> None:
+    state = overviews.database()
+    async with console(replace(state, ring=with_past(state.ring, NOW, *paused("node2", NOW - 3000)))) as ui:
+        assert "Earlier Last hour" in ui.words
+        assert "3 Find the cause" in ui.words
 
 
-def test_earlier_token_loss_is_shown_below_the_present_state() -> None:
-    ring = overviews.database().ring
-    *present, _, step = top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000)))
-    assert present == top_lines(ring) != []
-    assert "doctor" in "".join(text for text, _ in step).lower()
-
-
-def test_earlier_token_loss_is_not_shown_above_a_present_trouble() -> None:
+async def test_earlier_token_loss_is_not_shown_beside_a_present_trouble() -> None:
     nodes = (replace(overviews.NODES[0], standby=True), *overviews.NODES[1:])
-    ring = replace(overviews.with_services(overviews.DB, nodes=nodes).ring, findings=())
-    assert top_lines(with_past(ring, NOW, *paused("node2", NOW - 3000))) == top_lines(ring)
+    state = overviews.with_services(overviews.DB, nodes=nodes)
+    ring = replace(state.ring, findings=())
+    async with console(replace(state, ring=ring)) as ui:
+        present = list(ui.pane.top_rows)
+        await ui.become(replace(state, ring=with_past(ring, NOW, *paused("node2", NOW - 3000))))
+        assert list(ui.pane.top_rows) == present
 
 
 def test_cluster_that_a_node_has_left_is_not_shown_as_being_set_up() -> None:

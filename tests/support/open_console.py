@@ -25,6 +25,7 @@ from corotui.console.themes import palette_named
 from corotui.workflow.state import WorkflowState
 from tests.support.console_scenes import Scene
 from tests.support.fake_workflow import FakeWorkflow
+from tests.support.screen_emulator import words_of
 from tests.support.states import NOW
 
 asyncio.run(import_remaining_modules())  # otherwise the first test would wait for the imports in mid-test
@@ -155,8 +156,8 @@ class Console:
 
     @property
     def words(self) -> str:
-        """The screen text with whitespace collapsed, for matching sentences that wrap."""
-        return " ".join(self.text.split())
+        """The screen's text as one line."""
+        return words_of(self.text)
 
     @property
     def step(self) -> str:

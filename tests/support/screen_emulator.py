@@ -20,6 +20,11 @@ Look = tuple[str, ...]
 """A character with its colors and attributes. A space has only its visible attributes."""
 
 
+def words_of(text: str) -> str:
+    """Return a screen's text without the side borders and line breaks, for matching sentences that wrap."""
+    return " ".join(text.replace("│", " ").split())
+
+
 class _Terminal(pyte.Screen):
     """A pyte screen that also erases cells that were never written."""
 
@@ -52,8 +57,8 @@ class Screen:
 
     @property
     def words(self) -> str:
-        """The screen text with whitespace collapsed."""
-        return " ".join(self.text.split())
+        """The screen's text as one line."""
+        return words_of(self.text)
 
     @property
     def cells(self) -> list[list[Look]]:

@@ -67,8 +67,7 @@ class RingPanel(Panel):
         node = next((node for node in self.shape.nodes if node.name == picture.selected), None)
         if node is None or picture.picture.names_nodes or not picture.has_focus:
             return EMPTY_LINE
-        partition = next(side for side in self.shape.partitions if node in side.nodes)
-        remarks = (node_look(node, partition, NO_ADDITIONS).word, "DC" if node.is_dc else "", describe_access(node))
+        remarks = (node_look(node, NO_ADDITIONS).word, "DC" if node.is_dc else "", describe_access(node))
         return StyledLine(("▌", "accent"), (node.name, "strong"), " ", faint(", ".join(filter(None, remarks))))
 
 

@@ -59,7 +59,7 @@ def share_lines(height: int, wishes: Wishes, *, is_wide: bool) -> Shares:
     if is_wide:
         middle = max(small, min(services, height - kept_for_past))
         if large + least_past <= height:
-            middle = max(middle, large)
+            middle = max(middle, large, 0 if services else height // 3)  # without services, the details are there
         if height - middle <= _BORDERS:
             middle = height
         return Shares(middle, middle if services else 0, height - middle)

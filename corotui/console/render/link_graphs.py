@@ -72,9 +72,11 @@ def _scale(values: Sequence[float | None], scales: Sequence[int]) -> int:
     return next((scale for scale in scales if scale >= peak), scales[-1])
 
 
-def _graph(values: Sequence[float | None], scale: int, row: int, height: int) -> str:
-    gap = "·" if row == 0 else " "
-    return "".join(gap if value is None else bar_cell(value / scale, row, height) or " " for value in values)
+def _graph(values: Sequence[float | None], scale: int, row: int, height: int) -> StyledLine:
+    gap: Piece = ("·" if row == 0 else " ", "rule")
+    return line_of(
+        gap if value is None else (bar_cell(value / scale, row, height) or " ", "verified") for value in values
+    )
 
 
 def _latency_lines(number: int, samples: Sequence[LinkPeak | None], height: int) -> list[StyledLine]:
@@ -85,7 +87,7 @@ def _latency_lines(number: int, samples: Sequence[LinkPeak | None], height: int)
         label = StyledLine((f"link {number}", "strong"), faint(" latency")) if row == 0 else StyledLine()
         now = "unknown" if values[-1] is None else format_latency(values[-1])
         numbers = _values(now if row == 0 else "", f"{scale} ms" if row == height - 1 else "")
-        lines.append(StyledLine(label.pad(_LABEL), (_graph(values, scale, row, height), "verified"), numbers))
+        lines.append(StyledLine(label.pad(_LABEL), _graph(values, scale, row, height), numbers))
     return lines
 
 
@@ -110,7 +112,7 @@ def _render_token(ring: Ring, context: RenderContext) -> list[Row]:
     timeout = stability.timers.timeout
     wait = stability.longest_wait_seconds
     cells = graph_cells(context.width)
-    label = StyledLine(("token", "strong"), faint(" longest")).pad(_LABEL)
+    label = StyledLine(("token", "strong"), faint(" max wait")).pad(_LABEL)
     if wait is None:
         return [Row(StyledLine(label, ("·" * cells, "rule"), _values("unknown", format_timer(timeout))))]
     style: StyleName = "verified"

@@ -59,7 +59,7 @@ def draw_boxes(shape: RingShape, lines: Sequence[Bus], additions: Additions, wid
         left = drawn[0].width + 2
         for place, node in enumerate(nodes):
             spots.append(Spot(node.name, range(1, 2), range(left + place * pitch, left + (place + 1) * pitch)))
-        body = [_node_cells(nodes, box, additions, pitch)]
+        body = [_node_cells(nodes, additions, pitch)]
         body += [_bus_cells(nodes, box, shape, bus, additions, pitch, continues=bus is not lines[-1]) for bus in lines]
         framed = _framed(box, body, box_width)
         drawn = [StyledLine(line, part) for line, part in zip(drawn, framed, strict=True)]
@@ -99,10 +99,10 @@ def _shown_nodes(partition: Partition, shape: RingShape, additions: Additions, r
     return [node for node in partition.nodes if node in kept]
 
 
-def _node_cells(nodes: Sequence[OverviewNode], box: _Box, additions: Additions, pitch: int) -> StyledLine:
+def _node_cells(nodes: Sequence[OverviewNode], additions: Additions, pitch: int) -> StyledLine:
     cells: list[Piece] = []
     for node in nodes:
-        glyph, style = node_look(node, box.partition, additions).glyph
+        glyph, style = node_look(node, additions).glyph
         cells.append((glyph, "selected" if additions.selected == node.name else style))
         cells.append((" " * (pitch - 1), style))
     return line_of(cells[:-1])

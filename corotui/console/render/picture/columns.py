@@ -1,7 +1,6 @@
 """The picture of a small cluster: a column for each node, whose stem hangs on the lines of the links."""
 
 from collections.abc import Sequence
-from functools import partial
 
 from corotui.classes import dataclass
 from corotui.cluster.short_names import table_labels
@@ -14,13 +13,14 @@ from corotui.console.render.picture.parts import (
     Spot,
     describe_access,
     describe_partition,
+    is_in_caption,
     node_look,
     partition_style,
     tap,
     wire,
 )
 from corotui.monitor.overview.nodes import OverviewNode
-from corotui.monitor.ring_shape import DeviceShape, Partition, RingShape, Standing
+from corotui.monitor.ring_shape import DeviceShape, Partition, RingShape
 
 _MIN_CARD = 10  # cells inside
 _MAX_ROLE = 16
@@ -46,10 +46,14 @@ def draw_columns(shape: RingShape, lines: Sequence[Bus], additions: Additions, *
     """Return the nodes side by side, as cards or on one line, with a gap between the partitions."""
     labels = table_labels(node.name for node in shape.nodes)
     has_details = shape.device is not None or any(_render_detail(node, additions).width for node in shape.nodes)
-    draw_node = partial(_node_card, has_details=has_details) if has_cards else _node_line
     sides = []
     for partition in shape.partitions:
-        columns = [draw_node(node, labels[node.name], partition, additions) for node in partition.nodes]
+        if has_cards:
+            columns = [
+                _node_card(node, labels[node.name], additions, has_details=has_details) for node in partition.nodes
+            ]
+        else:
+            columns = [_node_line(node, labels[node.name], partition, additions) for node in partition.nodes]
         sides.append(_Side(partition, columns, describe_partition(partition, shape) if shape.is_split else ""))
     device = None if shape.device is None else _device_column(shape, shape.device, has_cards=has_cards)
     gap_style = partition_style(shape.partitions[-1], additions)
@@ -123,11 +127,10 @@ def _render_access(node: OverviewNode) -> StyledLine:
 
 
 def _node_line(node: OverviewNode, label: str, partition: Partition, additions: Additions) -> _Column:
-    look = node_look(node, partition, additions)
+    look = node_look(node, additions)
     is_selected = additions.selected == node.name
     remarks = []
-    is_in_caption = partition.standing is Standing.INQUORATE and look.word == "no quorum"
-    if look.style != "verified" and not is_in_caption:
+    if look.style != "verified" and not is_in_caption(node, partition):
         remarks.append(StyledLine(" ", (look.word, look.style)))
     if node.is_dc:
         remarks.append(faint(" DC"))
@@ -144,10 +147,8 @@ def _render_detail(node: OverviewNode, additions: Additions) -> StyledLine:
     return additions.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
 
 
-def _node_card(
-    node: OverviewNode, label: str, partition: Partition, additions: Additions, *, has_details: bool
-) -> _Column:
-    look = node_look(node, partition, additions)
+def _node_card(node: OverviewNode, label: str, additions: Additions, *, has_details: bool) -> _Column:
+    look = node_look(node, additions)
     word: Piece = (look.word, "" if look.style == "verified" else look.style)
     state = StyledLine(look.glyph, " ", word, faint(" DC" if node.is_dc else ""))
     body = [state, _render_detail(node, additions)] if has_details else [state]

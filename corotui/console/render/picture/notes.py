@@ -5,8 +5,17 @@ from collections.abc import Iterator
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.short_names import name_ranges, table_labels
 from corotui.console.render.layout import EMPTY_LINE, Piece, StyledLine, StyleName, faint, mark
-from corotui.console.render.picture.parts import LABEL, Additions, NodeLook, Picture, Spot, describe_access, node_look
-from corotui.monitor.ring_shape import LinkShape, Partition, RingShape, Standing, Votes
+from corotui.console.render.picture.parts import (
+    LABEL,
+    Additions,
+    NodeLook,
+    Picture,
+    Spot,
+    describe_access,
+    is_in_caption,
+    node_look,
+)
+from corotui.monitor.ring_shape import LinkShape, RingShape, Standing, Votes
 
 _MAX_SPACED = 7  # votes whose cells have a space between them
 _MAX_METER = 16  # cells
@@ -58,7 +67,7 @@ def render_remote_nodes(shape: RingShape, additions: Additions, width: int, row:
         return Picture()
     parts = {}
     for node in shape.remote_nodes:
-        look = node_look(node, Partition(Standing.OUTSIDE, ()), additions)
+        look = node_look(node, additions)
         name: Piece = (node.name, "selected" if node.name == additions.selected else "strong")
         parts[node.name] = StyledLine(
             look.glyph, " ", name, "" if node.is_in_order else (f" {look.word}", look.style), "  "
@@ -93,11 +102,10 @@ def _node_notes(shape: RingShape, additions: Additions, labels: dict[str, str]) 
     groups: dict[NodeLook, list[str]] = {}
     for partition in shape.partitions:
         for node in partition.nodes:
-            look = node_look(node, partition, additions)
+            look = node_look(node, additions)
             if look.style == "verified" and node.has_ssh_fault:
                 look = NodeLook(look.glyph, describe_access(node), "needs")
-            is_in_caption = partition.standing is Standing.INQUORATE and look.word == "no quorum"
-            if look.style != "verified" and not is_in_caption:
+            if look.style != "verified" and not is_in_caption(node, partition):
                 groups.setdefault(look, []).append(labels[node.name])
     for look in sorted(groups, key=lambda look: look.style != "broken"):
         yield StyledLine(look.glyph, " ", (f"{name_ranges(groups[look])}: ", "strong"), (look.word, look.style))

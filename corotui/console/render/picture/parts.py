@@ -63,12 +63,10 @@ class NodeLook(NamedTuple):
     style: StyleName
 
 
-def node_look(node: OverviewNode, partition: Partition, additions: Additions) -> NodeLook:
+def node_look(node: OverviewNode, additions: Additions) -> NodeLook:
     if planned := additions.planned.get(node.name):
         return NodeLook(GLYPHS["busy"], planned, "accent")
     condition = node.condition
-    if condition is NodeCondition.LOST and partition.standing is Standing.INQUORATE:
-        condition = NodeCondition.NO_QUORUM  # it has answered, so only the other side has lost it
     severity = condition.severity
     glyph = GLYPHS[severity]
     if condition is NodeCondition.UNKNOWN:
@@ -76,6 +74,14 @@ def node_look(node: OverviewNode, partition: Partition, additions: Additions) ->
     elif severity is Severity.OK:
         glyph = GLYPHS["up"] if node.is_in_order else GLYPHS["needs"]
     return NodeLook(glyph, condition.value, _STYLES[severity])
+
+
+def is_in_caption(node: OverviewNode, partition: Partition) -> bool:
+    """True if the node's condition says no more than the caption of its partition."""
+    return partition.standing is Standing.INQUORATE and node.condition in (
+        NodeCondition.NO_QUORUM,
+        NodeCondition.CUT_OFF,
+    )
 
 
 def describe_access(node: OverviewNode) -> str:
@@ -90,7 +96,7 @@ def describe_access(node: OverviewNode) -> str:
 def partition_style(partition: Partition, additions: Additions) -> StyleName:
     if partition.standing is Standing.QUORATE:
         return "verified"
-    looks = [node_look(node, partition, additions) for node in partition.nodes]
+    looks = [node_look(node, additions) for node in partition.nodes]
     is_broken = partition.standing is Standing.INQUORATE or any(look.style == "broken" for look in looks)
     return "broken" if is_broken else "context"
 
