@@ -1,4 +1,4 @@
-"""Textual's panels, buttons and tabs, with the console's lines as their texts."""
+"""Textual's containers and buttons, with the console's lines as their texts."""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -7,12 +7,12 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 from textual.content import Content
 from textual.widget import Widget
-from textual.widgets import Button, Tab, Tabs
+from textual.widgets import Button
 
-from corotui.console.keys import KeyBinding, display_key
-from corotui.console.navigation import TABS
-from corotui.console.render.layout import EMPTY_LINE, StyledLine, StyleName
+from corotui.console.keys import NO_KEY, KeyBinding, display_key
+from corotui.console.render.layout import EMPTY_LINE, Row, StyledLine, StyleName
 from corotui.console.terminal.app import ConsolePart
+from corotui.console.widgets import RowList
 
 BORDERS = 2
 """The lines and the columns that a panel's border takes."""
@@ -47,24 +47,32 @@ class Panel(ConsolePart, Vertical):
             self.styles.height = lines
 
 
-def _label(key: str, text: str, *, is_current: bool, ascii: bool) -> Content:
-    """The brackets have the color of a current control, so only a terminal without colors shows them."""
-    words = Content.assemble((key, "bold"), " " if key else "", text)
-    if not is_current:
-        return Content.assemble(" ", words, " ")
-    bracket = "" if ascii else "$primary"
-    return Content.assemble(("[", bracket), words, ("]", bracket))
+class DetailsPanel(Panel):
+    """Rows that cannot be selected. A small screen never shows them, so their list is created when it is needed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.display = False
+        self._list: RowList | None = None
+
+    def show(self, title: str, rows: Sequence[Row]) -> None:
+        self.show_title(title)
+        if self._list is None and self.is_mounted:
+            self._list = RowList(focusable=False)
+            self.mount(self._list)
+        if self._list is not None:
+            self._list.set_rows([Row(row.line) for row in rows])
 
 
-class KeyButton(ConsolePart, Button):
-    """A button that shows its key."""
+class KeyButton(ConsolePart, Button, inherit_css=False):
+    """A button that shows its key. Textual's rules for all variants of buttons would take 20 ms to parse."""
 
-    def __init__(self, key: str, text: str) -> None:
+    def __init__(self, key: str, shown_key: str, text: str) -> None:
         super().__init__(compact=True)
         self.key = key
         """The key that `ButtonRow` reports for this button."""
         self.active_effect_duration = 0  # otherwise a second press would be lost
-        self._texts = (key, text)
+        self._texts = (shown_key, text)
 
     def on_mount(self) -> None:
         self.watch_has_focus(self.has_focus)
@@ -72,13 +80,16 @@ class KeyButton(ConsolePart, Button):
     def show(self, shown_key: str, text: str) -> None:
         if (shown_key, text) != self._texts:
             self._texts = (shown_key, text)
-            self.watch_has_focus(self.has_focus)
+            self.on_mount()
 
     def watch_has_focus(self, _has_focus: bool) -> None:
         super().watch_has_focus(_has_focus)
         style = self.style_context
         key, text = (style.transliterate(StyledLine(part).plain) for part in self._texts)
-        self.label = _label(key, text[:1].upper() + text[1:], is_current=_has_focus, ascii=style.ascii)
+        words = Content.assemble((key, "bold"), " " if key else "", text[:1].upper() + text[1:])
+        # The brackets have the color of a focused button, so only a terminal without colors shows them.
+        edges = (("[", "$primary"), ("]", "$primary")) if _has_focus else (" ", " ")
+        self.label = Content.assemble(edges[0], words, edges[1])
         self.refresh(layout=True)
 
 
@@ -95,18 +106,15 @@ class ButtonRow(ConsolePart, Horizontal):
     def __init__(self, buttons: Buttons, choose: Callable[[str], object]) -> None:
         """`choose` is called with the key of the button that the operator presses."""
         super().__init__()
-        self._buttons = [KeyButton(key, text) for key, text in buttons.items()]
+        self._buttons: list[KeyButton] = []
         self._labels = buttons
         self._choose = choose
 
     def compose(self) -> ComposeResult:
+        for key, text in self._labels.items():
+            button = KeyButton(key, display_key(_KEY_NAMES.get(key, key), ascii=self.style_context.ascii), text)
+            self._buttons.append(button.set_class(key == "enter", "main"))
         yield from self._buttons
-
-    def on_mount(self) -> None:
-        for button in self._buttons:
-            shown_key = display_key(_KEY_NAMES.get(button.key, button.key), ascii=self.style_context.ascii)
-            button.show(shown_key, self._labels[button.key])
-            button.set_class(button.key == "enter", "main")
 
     def on_key(self, event: events.Key) -> None:
         focused = next((index for index, button in enumerate(self._buttons) if button.has_focus), 0)
@@ -130,27 +138,25 @@ class ButtonRow(ConsolePart, Horizontal):
 class KeyButtons(ButtonRow):
     """Buttons for some keys of a screen. They are for the mouse and take no focus, because the keys work anywhere."""
 
-    _MOST = 5
     _MARGINS = 6  # cells of a button beside its key and its label
 
     def __init__(self, choose: Callable[[str], object]) -> None:
-        super().__init__(dict.fromkeys(map(str, range(self._MOST)), ""), choose)
-        for button in self._buttons:
-            button.can_focus = False
-            button.display = False
-
-    def on_mount(self) -> None:
-        """The keys come from `show_keys`."""
+        super().__init__({}, choose)
 
     def show_keys(self, keys: Sequence[KeyBinding], width: int) -> None:
         """Show as many of the keys as fit, with the first one as the main button."""
         fitting = []
-        for key in keys[: self._MOST]:
-            shown_key = display_key(key.shown_key, ascii=self.style_context.ascii)
+        for key in keys:
+            shown_key = "" if key.shown_key == NO_KEY else display_key(key.shown_key, ascii=self.style_context.ascii)
             width -= StyledLine(shown_key, key.label).width + self._MARGINS
             if width >= 0:
                 fitting.append((key, shown_key))
         self.display = bool(fitting)
+        for key, shown_key in fitting[len(self._buttons) :] if self.is_mounted else ():
+            button = KeyButton(key.key, shown_key, key.label)
+            button.can_focus = False
+            self._buttons.append(button)
+            self.mount(button)
         for index, button in enumerate(self._buttons):
             button.display = index < len(fitting)
             if button.display:
@@ -158,38 +164,3 @@ class KeyButtons(ButtonRow):
                 button.key = key.key
                 button.show(shown_key, key.label)
                 button.set_class(index == 0, "main")
-
-
-class _ScreenTab(Tab):
-    """A click runs the screen's `click_tab` action. The screen then decides which tab is current."""
-
-    def __init__(self, name: str, key: str) -> None:
-        super().__init__("", id=name)
-        self.key = key
-
-    async def on_click(self, event: events.Click) -> None:
-        event.prevent_default()
-        await self.run_action(f"screen.click_tab({self.key!r})")
-
-
-class ScreenTabs(ConsolePart, Tabs, can_focus=False):
-    """The line of screens."""
-
-    def __init__(self) -> None:
-        self._screen_tabs = {tab.name: _ScreenTab(tab.name, tab.key) for tab in TABS}
-        super().__init__(*self._screen_tabs.values())
-        self._shown: object = None
-
-    def show_tabs(self, keys: Mapping[str, str], current: str) -> None:
-        """Show the screens in `keys`, each with the key that opens it, or with ""."""
-        if (keys, current) == self._shown or not self.is_mounted:
-            return
-        self._shown = (keys, current)
-        for name, tab in self._screen_tabs.items():
-            tab.display = name in keys
-            label = _label(
-                keys.get(name, ""), name.capitalize(), is_current=name == current, ascii=self.style_context.ascii
-            )
-            if label != tab.label:
-                tab.label = label
-        self.active = current

@@ -17,7 +17,7 @@ from textual.screen import Screen
 from corotui.cluster.phrasing import format_clock, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import EXAMPLE_COMMANDS, commands, palette_entries, run_command
-from corotui.console.controls import Panel, ScreenTabs
+from corotui.console.controls import Panel
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
@@ -29,11 +29,10 @@ from corotui.console.navigation import (
     SETUP_STEPS,
     TABS,
     ExtraPane,
-    current_tab,
+    render_tabs,
     screen_of,
     screen_order,
     screens_by_command,
-    tab_keys,
 )
 from corotui.console.notice import Notice
 from corotui.console.panes.base import StepPane
@@ -44,7 +43,7 @@ from corotui.console.render.progress import describe_wait
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import remember_theme
-from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList
+from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
 
@@ -116,7 +115,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._notice: Notice | None = None
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_panel = Panel(self.log_pane, id="log")
-        self._tabs = ScreenTabs()
+        self._tabs = TabLine()
         self.footer = KeyHints()
         """The last line, with the keys."""
         self._command_input = CommandInput(self._command_closed)
@@ -343,9 +342,8 @@ class MainScreen(ConsolePart, Screen[None]):
         style_context.changed_keys = changed_keys({**chosen, **self._chosen_pane_keys})
         context = style_context.render_context(self.app.size.width)
         has_fencing = Step.FENCING in state.setup_steps
-        keys = tab_keys(chosen, context.width, ascii=style_context.ascii, has_fencing=has_fencing)
-        current = current_tab(self._tab_pane)
-        self._tabs.show_tabs({**keys, current: keys.get(current, "")}, current)
+        tabs = render_tabs(self._tab_pane, chosen, context.width, ascii=style_context.ascii, has_fencing=has_fencing)
+        self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
         if self._notice is not None:
@@ -581,7 +579,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def on_click(self, event: events.Click) -> None:
         if event.widget is self._step_list:
-            row = event.y + self._step_list.scroll_offset.y
+            row = event.screen_y - self._step_list.content_region.y + self._step_list.scroll_offset.y
             steps = self.console.state.setup_steps
-            if row < len(steps):
+            if 0 <= row < len(steps):
                 self.console.go_to_step(steps[row])

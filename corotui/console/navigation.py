@@ -5,6 +5,7 @@ from typing import Literal, NamedTuple
 
 from corotui.cluster.suggestions import Screen
 from corotui.console.keys import NO_KEY, display_key
+from corotui.console.render.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs"]
@@ -65,17 +66,27 @@ def screen_of(pane: str) -> str:
     return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
-def current_tab(pane: str) -> str:
-    """Return the name of the tab to which a pane belongs."""
-    return SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
+def render_tabs(
+    pane: str, chosen: Mapping[str, str], width: int, *, ascii: bool, has_fencing: bool
+) -> list[tuple[str, StyledLine]]:
+    """Return the parts of the navigation line, each with the default key that a click presses.
 
-
-def tab_keys(chosen: Mapping[str, str], width: int, *, ascii: bool, has_fencing: bool) -> dict[str, str]:
-    """Return the key to show for each tab. `chosen` has the operator's keys. A narrow line shows none."""
-    keys = {}
-    for tab in TABS:
-        if has_fencing or tab.name != Step.FENCING:
+    `chosen` has the operator's keys. A narrow line shows no keys.
+    """
+    current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
+    parts: list[tuple[str, StyledLine]] = []
+    tabs = [tab for tab in TABS if has_fencing or tab.name != Step.FENCING]
+    for has_keys in (True, False):
+        parts = []
+        for tab in tabs:
             key = chosen.get(tab.key, tab.key)
-            keys[tab.name] = "" if key == NO_KEY else display_key(key, ascii=ascii)
-    needed = sum(len(f" {key} {name} ") for name, key in keys.items())
-    return keys if needed <= width else dict.fromkeys(keys, "")
+            shown_key = f"{display_key(key, ascii=ascii)} " if has_keys and key != NO_KEY else ""
+            title = tab.name.capitalize()
+            if tab.name == current:
+                label = StyledLine(("[", "edge"), (f"{shown_key}{title}", "selected"), ("]", "edge"))
+            else:
+                label = StyledLine(" ", (shown_key, "key"), (title, "context"), " ")
+            parts.append((tab.key, label))
+        if sum(line.width for _, line in parts) <= width:
+            break
+    return parts

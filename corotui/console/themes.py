@@ -63,6 +63,7 @@ def _make_palette(theme: Theme, colors: Mapping[StyleName, str], background: str
         styles["strong"] = styles[""] + Style(bold=True)
         styles["key"] = styles["accent"] + Style(bold=True)
         styles["selected"] = Style(color=background, bgcolor=colors["accent"], bold=True)
+        styles["edge"] = Style(color=colors["accent"], bgcolor=colors["accent"])
         return styles | _BARS
 
     return Palette(
@@ -131,6 +132,7 @@ _ANSI_STYLES: Mapping[StyleName, Style] = {
     "key": Style(color="cyan", bold=True),
     "rule": Style(dim=True),
     "selected": Style(color="cyan", bold=True, reverse=True),
+    "edge": Style(color="cyan", bold=True, reverse=True),
     "alarm": Style(color="red", bold=True, reverse=True),
     "caution": Style(color="yellow", bold=True, reverse=True),
     "working": Style(color="cyan", reverse=True),

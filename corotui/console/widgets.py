@@ -50,6 +50,29 @@ class HeaderBar(StatusLine):
         return self.style_context.to_bar(self.line, self.size.width)
 
 
+class TabLine(ConsolePart, Widget):
+    """The line of screens. A click runs the screen's `click_tab` action.
+
+    Textual's `Tabs` consists of twelve widgets here, which would delay the first frame.
+    """
+
+    _tabs: Sequence[tuple[str, StyledLine]] = ()
+
+    def show_tabs(self, tabs: Sequence[tuple[str, StyledLine]]) -> None:
+        """Set the texts to show, each with the default key of its screen."""
+        if tabs != self._tabs:
+            self._tabs = tabs
+            self.refresh()
+
+    def render_line(self, y: int) -> Strip:
+        style = self.style_context
+        width = self.size.width
+        strips = []
+        for key, text in self._tabs:
+            strips.append(style.to_strip(text, text.width).apply_meta({"@click": f"screen.click_tab({key!r})"}))
+        return Strip.join([*strips, style.to_strip(EMPTY_LINE, width)]).crop(0, width)
+
+
 class KeyHints(ConsolePart, Widget):
     """The footer, which shows as many keys as fit. A click runs the screen's `click_key` action.
 

@@ -31,7 +31,7 @@ _FRAME_WIDTH = 4  # cells of the border, the cursor and the scrollbar
 class Dialog[T](ConsolePart, ModalScreen[T]):
     """A dialog with a body, fields and buttons. Subclasses define them and turn the chosen button into a result."""
 
-    AUTO_FOCUS = "Button"
+    AUTO_FOCUS = "KeyButton"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,ctrl+c,ctrl+q", "decline", show=False, priority=True),
         Binding("up,k", "scroll_body(-1)", show=False),
@@ -144,7 +144,7 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
     @property
     def body_context(self) -> RenderContext:
         """The context for rows that span the dialog."""
-        width = min(self.app.size.width - 2, _MAX_WIDTH)
+        width = min(self.app.size.width, _MAX_WIDTH)
         return self.style_context.render_context(max(8, width - _FRAME_WIDTH))
 
     def update_content(self) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from corotui.cluster.phrasing import format_count
 from corotui.console.controls import BORDERS, Panel
 from corotui.console.render.layout import EMPTY_LINE, STALE_AFTER, StyledLine, faint, mark
+from corotui.console.render.overview import leader_word
 from corotui.console.render.picture.parts import NO_ADDITIONS, Additions, describe_access, node_look
 from corotui.console.render.reboot import planned_condition
 from corotui.console.render.ring import as_planned, render_pmxcfs
@@ -48,7 +49,9 @@ class RingPanel(Panel):
         restyle: Restyle | None = as_planned if is_planned else None
         if now - max((view.taken_at for view in ring.nodes), default=now) >= STALE_AFTER and ring.any_reachable:
             restyle = _dimmed
-        additions = Additions(roles=self._roles, planned=planned, last_line=render_pmxcfs(ring))
+        additions = Additions(
+            roles=self._roles, planned=planned, leader=leader_word(ring), last_line=render_pmxcfs(ring)
+        )
         self.picture.set_shape(self.shape, additions, restyle)
 
     def heights(self, width: int) -> tuple[int, int]:
@@ -67,7 +70,11 @@ class RingPanel(Panel):
         node = next((node for node in self.shape.nodes if node.name == picture.selected), None)
         if node is None or picture.picture.names_nodes or not picture.has_focus:
             return EMPTY_LINE
-        remarks = (node_look(node, NO_ADDITIONS).word, "DC" if node.is_dc else "", describe_access(node))
+        remarks = (
+            node_look(node, NO_ADDITIONS).word,
+            leader_word(self._ring) if self._ring and node.is_dc else "",
+            describe_access(node),
+        )
         return StyledLine(("▌", "accent"), (node.name, "strong"), " ", faint(", ".join(filter(None, remarks))))
 
 

@@ -13,7 +13,7 @@ from textual.widget import Widget
 from corotui.cluster.finding import RUNNING_CLUSTER, SETUP_OBSTACLES, Finding
 from corotui.cluster.phrasing import format_clock, format_count, format_wait
 from corotui.console import changes
-from corotui.console.controls import BORDERS, Panel
+from corotui.console.controls import BORDERS, DetailsPanel, Panel
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.navigation import SETUP_STEPS
@@ -64,9 +64,7 @@ class StepPane(ConsolePart, Vertical):
         """The pane's main list."""
         self.panel = Panel()
         """The panel around that list, whose title also shows a running operation."""
-        self._details = RowList(focusable=False)
-        self._details_panel = Panel(self._details)
-        self._details_panel.display = False
+        self._details_panel = DetailsPanel()
         self._last_size = Size()
 
     def compose(self) -> ComposeResult:
@@ -194,8 +192,7 @@ class StepPane(ConsolePart, Vertical):
             self.row_list.set_rows(self.render_rows(self.state, context))
             self._details_panel.display = self.is_split
             if self.is_split:
-                self._details_panel.show_title(self.details_title())
-                self._details.set_rows([Row(row.line) for row in self.render_details(self.state, context)])
+                self._details_panel.show(self.details_title(), self.render_details(self.state, context))
 
     def details_title(self) -> str:
         return "Details"

@@ -12,7 +12,7 @@ from textual.widget import Widget
 from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.actions import action_keys
-from corotui.console.controls import BORDERS, Panel
+from corotui.console.controls import BORDERS, DetailsPanel, Panel
 from corotui.console.failover import failover_key
 from corotui.console.first_service import next_step_key, start_due_check, trial_keys
 from corotui.console.keymap.actions import key_table
@@ -58,15 +58,15 @@ class OverviewPane(ClusterPane):
         self._timeline = TimelinePanel(console, console.show_ring)
         self.events = RowList()
         self._events_panel = Panel(self.events)
-        self._beside_ring = Panel(RowList(focusable=False))
-        self._beside_events = Panel(RowList(focusable=False))
+        self._beside_ring = DetailsPanel()
+        self._beside_events = DetailsPanel()
         self._middle = Horizontal(self.ring, self._services, self._beside_ring)
         self._bottom = Horizontal(self._events_panel, self._beside_events)
         self._active: Widget = self.ring.picture
         """The widget that has the cursor, also while the log or a dialog has the focus."""
         self._event_inputs: object = None
         self._ring_width = 0
-        for widget in (self._services, self._beside_ring, self._bottom):
+        for widget in (self._services, self._bottom):
             widget.display = False
         self.row_list.opens_on_double_click = True
         self.events.opens_on_double_click = True
@@ -242,15 +242,14 @@ class OverviewPane(ClusterPane):
         elif self._beside_events.display and self._bottom.display:
             self._show_details(self._beside_events, width // 2)
 
-    def _show_details(self, panel: Panel, width: int) -> None:
+    def _show_details(self, panel: DetailsPanel, width: int) -> None:
         context = self.context_for(width)
         selected = self.selected
         if isinstance(selected, RingEvent):
             rows = context.text(selected.text, style="strong") + context.text(selected.detail)
         else:
             rows = render_subject(self.console, selected, None, context, is_preview=True)
-        panel.show_title("Details")
-        panel.query_one(RowList).set_rows([Row(row.line) for row in rows])
+        panel.show("Details", rows)
 
     # The card's buttons
 
@@ -264,22 +263,24 @@ class OverviewPane(ClusterPane):
 
     def _card_keys(self) -> list[KeyBinding]:
         """Return the keys that the card shows as buttons, the main one first."""
-        keymap = self.style_context.keymap
-        table = key_table(self.step)
-        screens = with_own_keys(self._screen_keys(), keymap.global_keys.get(table, {}))
-        own = [] if self.card.has_problem else [next_step_key(self.console, self.style_context.now())]
-        first = with_own_keys([key for key in own if key is not None], keymap.screen_keys.get(table, {}))
-        last: Sequence[KeyBinding] = ()
-        if self.card.has_problem and self.state.reboot is None:
-            fix, logs, shell = with_own_keys(
-                [self._fix_key(), *self._looking_keys()], keymap.screen_keys.get(table, {})
-            )
-            first = (replace(fix, label="fix…"),)
-            last = (logs, shell)
+        first: list[KeyBinding] = []
+        last: list[KeyBinding] = []
+        if self.state.interrupted_reboot is not None:
+            first = [reboot_key(self.console, "")]
+        elif self.card.has_problem and self.state.reboot is None:
+            logs, shell = self._looking_keys()
+            first = [replace(self._fix_key(), label="fix…")]
+            last = [logs, shell]
             if count := self.card.new_line_count:
-                first = (*first, replace(logs, label=format_count(count, "new log line")))
-                last = (shell,)
-        return [key for key in (*first, *screens, *last) if key.disabled_reason in ("", UNSAVED_REASON)]
+                first.append(replace(logs, label=format_count(count, "new log line")))
+                last = [shell]
+        elif step := next_step_key(self.console, self.style_context.now()):
+            first = [step]
+        keymap = self.style_context.keymap
+        own = keymap.screen_keys.get(key_table(self.step), {})
+        screens = with_own_keys(self._screen_keys(), keymap.global_keys.get(key_table(self.step), {}))
+        keys = (*with_own_keys(first, own), *screens, *with_own_keys(last, own))
+        return [key for key in keys if key.disabled_reason in ("", UNSAVED_REASON)]
 
     def _screen_keys(self) -> list[KeyBinding]:
         """Return the keys of the screens that say more about the card's subject."""
@@ -298,6 +299,8 @@ class OverviewPane(ClusterPane):
         return [KeyBinding("3", "instructions" if has_manual_step else "evidence", do_nothing)]
 
     def _press_button(self, key: str) -> None:
+        if key == "enter":  # on an event, the key itself would do something else
+            self._move_focus(self.ring.picture)
         self.call_later(self.run_action, f"screen.click_key({key!r})")
 
     # Keys
@@ -311,10 +314,10 @@ class OverviewPane(ClusterPane):
             return KeyBinding(
                 "enter", label, partial(self.console.show_ring, selected.at), "show the ring at that time"
             )
-        if isinstance(selected, LinkItem):
-            return KeyBinding("enter", "links", self.console.show_ring, "show the latency and loss of the links")
         if step := next_step_key(self.console, self.style_context.now()):
             return step
+        if isinstance(selected, LinkItem):
+            return KeyBinding("enter", "links", self.console.show_ring, "show the latency and loss of the links")
         if selected is None:
             return KeyBinding("enter", "", do_nothing, disabled_reason="Wait until the cluster state has been read.")
         about = "show parameters, replication, differences, constraints and operations"

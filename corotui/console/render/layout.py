@@ -28,6 +28,7 @@ StyleName = Literal[
     "key",
     "rule",
     "selected",
+    "edge",
     "alarm",
     "caution",
     "working",
@@ -35,7 +36,8 @@ StyleName = Literal[
 """Semantic style names.
 
 The theme defines their appearance: "verified" is green, "broken" red, and "needs" (attention) yellow. "alarm",
-"caution" and "working" are bars with a red, yellow and accent background.
+"caution" and "working" are bars with a red, yellow and accent background. "edge" is for the brackets
+around a "selected" text, which only a terminal without colors shows.
 """
 Piece = tuple[str, StyleName]
 

@@ -66,10 +66,15 @@ def _render_link(node: OverviewNode, number: int) -> StyledLine:
     return StyledLine(mark("partly"), (f"{link.connected} of {link.peers}", "needs"))
 
 
-def _render_remarks(node: OverviewNode, *, is_proxmox: bool) -> StyledLine:
+def leader_word(ring: Ring) -> str:
+    """Return the word for the node that coordinates the services."""
+    return "HA master" if ring.is_proxmox else "DC"
+
+
+def _render_remarks(node: OverviewNode, *, leader: str) -> StyledLine:
     role = ""
     if node.is_dc:
-        role = "HA master" if is_proxmox else "DC"
+        role = leader
     elif node.pacemaker is not None and node.is_remote:
         role = "guest" if node.pacemaker.host_resource else "remote"
     if not node.is_unreachable:
@@ -90,7 +95,7 @@ def render_nodes(ring: Ring, nodes: Sequence[OverviewNode], context: RenderConte
     ]
     numbers = sorted({link.link for node in nodes for link in node.links})
     columns += [Column(f"link {number}", partial(_render_link, number=number)) for number in numbers]
-    columns.append(Column("", partial(_render_remarks, is_proxmox=ring.is_proxmox)))
+    columns.append(Column("", partial(_render_remarks, leader=leader_word(ring))))
     rows = render_table(columns, listed, context)
     if is_large:
         summary = StyledLine(mark("up"), f"{format_count(len(healthy), 'node')} with all links up", faint(" ▾"))

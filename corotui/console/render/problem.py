@@ -29,17 +29,19 @@ def present_entries(
 ) -> list[Entry]:
     """Return what is wrong now. Diagnosed `causes` take the place of the monitor's findings."""
     entries = list(_age_entries(ring, context.now))
+    is_stale = bool(entries)
     failover = describe_failover(ring, context.now)
     if failover and not (causes and _is_blocked(ring)):  # a diagnosis says itself what Pacemaker is waiting for
         entries.append(Entry("Now", failover, "strong"))
-    is_settled = not (entries or is_busy)  # otherwise the services are stale or changing
+    # While the services are changing, only an outage is certain.
+    is_settled = not is_stale and (overview.verdict.has_outage or not (failover or is_busy))
     findings = _finding_entries(ring, context.now)
     has_trouble = bool(findings) or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles)
     effect = overview.verdict.effect
     if causes:
         entries += causes
     elif is_settled and has_trouble and effect and _has_clients(ring):
-        entries += [Entry("Clients", effect, "broken" if overview.verdict.has_outage else ""), *findings]
+        entries = [Entry("Clients", effect, "broken" if overview.verdict.has_outage else ""), *entries, *findings]
     else:
         entries += findings
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)

@@ -133,7 +133,7 @@ def _node_line(node: OverviewNode, label: str, partition: Partition, additions: 
     if look.style != "verified" and not is_in_caption(node, partition):
         remarks.append(StyledLine(" ", (look.word, look.style)))
     if node.is_dc:
-        remarks.append(faint(" DC"))
+        remarks.append(faint(f" {additions.leader}"))
     if node.is_unreachable:
         remarks.append(StyledLine(faint(", ") if remarks else " ", _render_access(node)))
     cursor: Piece = ("▌", "accent") if is_selected else BLANK
@@ -150,7 +150,7 @@ def _render_detail(node: OverviewNode, additions: Additions) -> StyledLine:
 def _node_card(node: OverviewNode, label: str, additions: Additions, *, has_details: bool) -> _Column:
     look = node_look(node, additions)
     word: Piece = (look.word, "" if look.style == "verified" else look.style)
-    state = StyledLine(look.glyph, " ", word, faint(" DC" if node.is_dc else ""))
+    state = StyledLine(look.glyph, " ", word, faint(f" {additions.leader}" if node.is_dc else ""))
     body = [state, _render_detail(node, additions)] if has_details else [state]
     title = StyledLine(("─", look.style), " ", (label, "strong"), " ")
     if additions.selected == node.name:

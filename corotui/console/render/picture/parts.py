@@ -51,6 +51,8 @@ class Additions:
     """What each node runs, for its card."""
     planned: Mapping[str, str] = frozendict()
     """For a node that is down on purpose, the word that replaces its condition."""
+    leader: str = "DC"
+    """The word for the node that coordinates the services."""
     last_line: StyledLine | None = None
 
 
