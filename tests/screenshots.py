@@ -58,6 +58,7 @@ from tests.support.nodes.release_archives import local_mirror, rows_below_defaul
 from tests.support.nodes.ring_faults import RingFault
 from tests.support.nodes.ring_setup import inside
 from tests.support.nodes.served_workloads import FAULTS
+from tests.support.screen_emulator import words_of
 from tests.support.screen_film import HISTORY
 
 _OVERVIEW = ClusterOverview(Path(), "", 0.0)
@@ -142,6 +143,7 @@ class Camera:
         style.now = lambda: now
         for look in looks:
             style.ascii = look == "ascii"
+            self._app.refresh_css()  # for the borders
             self._app.use_theme("light" if look == "light" else "dark")
             await self._pilot.pause(1)
             take = self.take_wide if look == "wide" else self.take
@@ -327,7 +329,7 @@ async def take_check(camera: Camera, database: Database) -> None:
     await camera.until(lambda _: "Its check passes" in camera.screen)
     await camera.press("up")  # any key removes the message about the saved check
     output_of(database.practice, database.primary(), FAULTS["postgresql-read-only"].cause)
-    await camera.until(lambda _: "Next step" in camera.screen)
+    await camera.until(lambda _: "│ Next " in camera.screen)
     await camera.take("check-failed")
 
 
@@ -339,7 +341,7 @@ async def take_emergency(camera: Camera, site: Site) -> None:
         await asyncio.to_thread(practice.inject, fault, dead, name=site.practice.name)
     await camera.until(lambda state: bool(state.ring.pacemaker and state.ring.pacemaker.open_fence_failures))
     await camera.press("d")
-    while "press f" not in " ".join(camera.screen.split()):
+    while "press f" not in words_of(camera.screen):
         await camera.press("r")
     await camera.take("doctor-dead-node")
     while "to run this plan" not in camera.screen:

@@ -469,7 +469,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self._show_log_entry()
             return True
         # An active filter takes Esc (see _go_back) and n before the pane does.
-        is_own = not in_log and pane_key != "escape" and not (pane_key == "n" and pane.row_list.filter_text)
+        is_own = not in_log and pane_key != "escape" and not (pane_key == "n" and pane.filtered_list.filter_text)
         if is_own and pane.press(pane_key):
             return True
         action = self.global_actions.get(global_key)
@@ -479,7 +479,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def _focused_list(self) -> RowList:
-        return self.log_pane if self.log_pane.has_focus else self.pane.row_list
+        return self.log_pane if self.log_pane.has_focus else self.pane.filtered_list
 
     @property
     def _escape_stops(self) -> bool:

@@ -42,7 +42,7 @@ async def test_help_of_the_cluster_list_opens_with_a_remapped_key(here: Path) ->
     keymap = Keymap({CLUSTER_LIST: {"question_mark": "f1"}})
     async with cluster_list(here, (80, 24), keymap=keymap) as ui:
         await ui.press("question_mark")
-        assert "[q back]" not in ui.text
+        assert "[q Back]" not in ui.text
         assert "F1 help" in ui.text
         await ui.press("f1")
         assert "adopt a running cluster" in ui.text
@@ -127,7 +127,7 @@ async def test_opened_cluster_shows_no_state_of_the_previous_one(here: Path) -> 
         assert "Too late" not in ui.text
         assert ui.pane.heading != "Doctor"
         await ui.press("question_mark")
-        assert "── Nodes ─" in ui.text
+        assert "╭─ Nodes ─" in ui.text
         await ui.press("escape", "q", "enter")
         assert ui.opened == here / "web"  # the cursor has not moved
 

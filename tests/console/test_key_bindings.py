@@ -670,11 +670,11 @@ async def test_quit_during_an_operation_prompts_and_defaults_to_cancel() -> None
 async def test_dialog_supports_vi_keys_and_shows_key_help() -> None:
     async with console(console_states.rolling()) as ui:
         await ui.press("q")
-        assert "[n stay here]" in ui.text
+        assert "[n Stay here]" in ui.text
         await ui.press("l")
-        assert "[n stay here]" not in ui.text
+        assert "[n Stay here]" not in ui.text
         await ui.press("h")
-        assert "[n stay here]" in ui.text
+        assert "[n Stay here]" in ui.text
         await ui.press("question_mark")
         assert "Esc: stay here." in ui.text
 

@@ -24,7 +24,7 @@ async def test_unknown_host_key_is_shown_and_rejected_by_default() -> None:
     async with console(console_states.fresh()) as ui:
         pending = await ui.open_prompt(ui.prompter.host_key("node1", *HOST))
         assert FINGERPRINT in ui.text
-        assert "[n reject]" in ui.text
+        assert "[n Reject]" in ui.text
         await ui.press("enter")
         assert await pending is False
 
@@ -153,9 +153,9 @@ async def test_unexpected_prompt_highlights_no_button_until_it_starts_accepting_
         await ui.press_blindly("v", "y")
         while "n cancel" not in ui.text:
             await ui.process_messages()
-        assert "[n cancel]" not in ui.text
+        assert "[n Cancel]" not in ui.text
         await ui.settle()
-        assert "[n cancel]" in ui.text
+        assert "[n Cancel]" in ui.text
         await ui.press("y")
         assert "remove_device" in ui.called
 

@@ -163,7 +163,7 @@ def test_console_marks_unreachable_node_and_connects_to_the_other_nodes(clean: P
 def prompted_keys(ui: Terminal) -> set[str]:
     """Return the fingerprints in the open host key prompt."""
     prompt = ui.screen.text.partition("Unknown host key")[2]
-    return set(re.findall(r"SHA256:\S{43}", prompt)) if "n reject" in prompt else set()
+    return set(re.findall(r"SHA256:\S{43}", prompt)) if "n Reject" in prompt else set()
 
 
 def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> None:
@@ -223,5 +223,5 @@ def test_overview_shows_each_cause_without_a_key_and_f_fixes_it(practice_factory
             ui.answer("y")
             ui.wait_for("quorate, 3 of 3 members", LONG)
             ui.wait_for("s stop node", LONG)  # this key is hidden while the fix runs
-            assert "Next step" not in ui.screen.text
+            assert "f Fix" not in ui.screen.text
     assert healthy(nodes.directory)["members"] == ["node1", "node2", "node3"]

@@ -52,7 +52,7 @@ def test_fault_reaches_the_header_within_30_seconds_and_all_commands_agree(site:
         def header_has(words: str, limit: float) -> bool:
             return ui.read(lambda: words in ui.screen.text.partition("\n")[0], limit)
 
-        ui.wait_for("Pacemaker reports no failure", 120)
+        assert header_has("healthy", 120), ui.screen.text
         inside(practice, node, fault.cause)
         try:
             assert header_has(f"the check of {fault.service} fails", 30), ui.screen.text

@@ -82,6 +82,11 @@ class StepPane(ConsolePart, Vertical):
         """The widgets that Tab visits."""
         return (self.row_list,)
 
+    @property
+    def filtered_list(self) -> RowList:
+        """The list to which `/` applies."""
+        return self.row_list
+
     def take_focus(self) -> None:
         self.row_list.focus()
 

@@ -84,6 +84,10 @@ class OverviewPane(ClusterPane):
             lists.append(self.events)
         return self.ring.picture, *lists
 
+    @property
+    def filtered_list(self) -> RowList:
+        return self.events if self._active is self.events or not self._services.display else self.row_list
+
     def take_focus(self) -> None:
         self._active.focus()
 
@@ -128,10 +132,7 @@ class OverviewPane(ClusterPane):
         self._show_selection()
 
     def on_row_list_filtered(self) -> None:
-        """The filter is for the services. The name of a node selects that node."""
         self.update_content()
-        if self.ring.picture.has(self.row_list.filter_text):
-            self.ring.picture.select(self.row_list.filter_text)
 
     # Rendering
 
@@ -166,10 +167,9 @@ class OverviewPane(ClusterPane):
         start_due_check(self.console, self.style_context.now())
         self._arrange(ring, overview)
         if self._active not in self.focus_order:  # its panel has gone
-            had_focus = self.screen.focused in (None, self._active)
             self._active = self.ring.picture
-            if had_focus:
-                self._move_focus(self.ring.picture)
+        if self.screen.focused in (None, self.row_list, self.events) and self.screen.focused not in self.focus_order:
+            self._move_focus(self._active)
         self._show_selection()
 
     def _arrange(self, ring: Ring, overview: Overview) -> None:

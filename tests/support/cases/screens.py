@@ -65,7 +65,7 @@ async def screens_of(states: Mapping[str, WorkflowState]) -> dict[tuple[str, str
 def _parts(ui: Console) -> list[str]:
     """The parts of a wide screen are side by side, so each is cut out of the lines."""
     lines = ui.lines
-    regions = [widget.region for widget in ui.session.screen.query("RowList, StatusLine, MessageBar")]
+    regions = [widget.region for widget in ui.session.screen.query("RowList, StatusLine, MessageBar, RingPicture")]
     return ["\n".join(line[area.x : area.right] for line in lines[area.y : area.bottom]) for area in regions]
 
 

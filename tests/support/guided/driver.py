@@ -66,10 +66,10 @@ class Operator:
             if " y " in screen.buttons:
                 screen.wait("a prompt that accepts keys", lambda: PROMPT in screen.buttons)
                 screen.press("y")
-            elif screen.shows("── Archive and mirror"):
+            elif screen.shows("╭─ Archive and mirror"):
                 screen.press("Esc")  # the operator has no other source
             else:
-                password = self.machines.practice.password if screen.shows("── sudo on") else ""
+                password = self.machines.practice.password if screen.shows("╭─ sudo on") else ""
                 screen.ui.answer(password)
                 screen.press("Enter")
         raise LostError("The dialogs do not end.")

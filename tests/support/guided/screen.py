@@ -3,13 +3,15 @@
 import re
 import time
 from collections.abc import Callable
+from itertools import pairwise
 from pathlib import Path
 
 from tests.support.nodes.console_driver import LONG, OVERVIEW
 from tests.support.terminal import Terminal
 
 STEPS = ("Nodes", "Prerequisites", "Software", "Network", "Configuration", "Rollout")
-_TITLE = re.compile(rf"(?: . Nodes)? +({'|'.join(STEPS)})\b")
+_TITLE = re.compile(rf" *╭─ ({'|'.join(STEPS)})\b")
+_BUTTONS = re.compile(r"│ +\[?(?:[a-zA-Z]|Esc) [A-Z].*│$")
 _TITLE_LINE = 2
 _HOME = "\x1b[H"
 _QUIET = 0.35  # seconds; longer than the gap between two operations
@@ -48,13 +50,16 @@ class SetupScreen:
     def pane_text(self) -> str:
         """The words of the pane and the status line, without the list of steps."""
         names = "|".join(STEPS)
-        lines = [re.sub(rf"^ . ({names})\b|▌", "", line) for line in self.lines[_TITLE_LINE:-1]]
+        lines = [re.sub(rf"^ . ({names})\b|[▌│╭╮╰╯─]", "", line) for line in self.lines[_TITLE_LINE:-1]]
         return " ".join(" ".join(lines).split())
 
     @property
     def buttons(self) -> str:
-        """The buttons of the open dialog, or "". A dialog covers the footer with an empty line."""
-        return "" if self.lines[-1] else self.lines[-2]
+        """The buttons of the open dialog, or "". Only a dialog's border begins in the first column of the set-up."""
+        for line, below in pairwise(self.lines):
+            if below.startswith("╰") and _BUTTONS.match(line) and not self.is_finished:
+                return line
+        return ""
 
     @property
     def offer(self) -> str:

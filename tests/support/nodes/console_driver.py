@@ -7,7 +7,7 @@ PROMPT = "[n "
 """The selected default button of a prompt. It appears once the prompt accepts keys."""
 OVERVIEW = "[1 Overview]"
 """The navigation line's mark of the screen that follows the setup."""
-_YES_BUTTON = " y yes"
+_YES_BUTTON = " y Yes"
 LONG = 300.0  # seconds; allows for package downloads, or for a cluster forming on a busy machine
 
 
