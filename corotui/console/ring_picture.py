@@ -11,11 +11,11 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine
-from corotui.console.render.picture.draw import draw_ring
 from corotui.console.render.picture.parts import NO_ADDITIONS, Additions, Picture
 from corotui.console.render.ring import LinkItem
 from corotui.console.terminal.app import ConsolePart
 from corotui.monitor.ring_shape import RingShape
+lazy from corotui.console.render.picture.draw import draw_ring
 
 MARGINS = 2
 """The cells that the widget leaves free, one on each side."""

@@ -288,6 +288,10 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def watch_has_focus(self, _has_focus: bool) -> None:
         self.refresh()
 
+    def on_resize(self) -> None:
+        if self.has_focus and not self._cursor_in_view:  # another panel has taken its lines
+            self._show_cursor()
+
     def action_move(self, offset: int) -> None:
         """Move the cursor by one item. Scroll instead if there are no items or the item is only partly visible."""
         if not self._items:

@@ -25,7 +25,7 @@ BAN = GridItem("web", constrained="web")
 )
 async def test_menu_offers_the_actions_of_the_selection_and_fits_80x24(subject: object, keys: str) -> None:
     async with console(overviews.failed_group()) as ui:
-        ui.pane.row_list.select(subject)
+        ui.pane.select(subject)
         await ui.press("full_stop")
         menu = ui.app.screen
         assert [key.key for key in menu.offered if key.scope is KeyScope.SELECTION] == list(keys)
@@ -78,7 +78,7 @@ async def test_leftover_ban_is_cleared_only_after_its_confirmation(monkeypatch: 
             return await plan(fixes, findings)
 
         monkeypatch.setattr(FakeFixes, "plan", record)
-        ui.pane.row_list.select(BAN)
+        ui.pane.select(BAN)
         await ui.press("full_stop", "enter")
         (remedy,) = remedies
         assert (remedy.pacemaker_change, remedy.pacemaker_subject) == (PacemakerChange.CLEAR_BANS, "web")

@@ -24,7 +24,7 @@ def editing(data: bytes) -> AbstractAsyncContextManager[Console]:
 
 async def test_small_screen_shows_each_diagnostic_whole_or_not_at_all() -> None:
     async with editing(TWICE.replace(b"knet", b"udpu\n    tokn: 5\n    consensus: 100")) as ui:
-        assert ui.pane.editor.size.width == 80
+        assert ui.pane.editor.size.width == 80 - 2  # the border
         assert len(ui.pane.conf.diagnostics) > 2
         for _ in ui.pane.conf.diagnostics:
             await ui.until(lambda: ui.pane.selected.message in ui.words and ui.pane.selected.why in ui.words)

@@ -46,7 +46,7 @@ async def test_logs_of_a_failed_service_open_on_its_new_lines_and_enter_shows_th
     async with console(state) as ui:
         ui.workflow.logs.new = (NewLine(WAITING, 58),)
         ui.workflow.logs.all = sorted((WAITING, *USUAL), key=lambda line: line.at)
-        ui.pane.row_list.select(service)
+        ui.pane.select(service)
         focus = focus_of_row(ui.pane.console, service)
         assert (focus.nodes, focus.at) == (("node2",), FAILED_AT)
         await ui.press("o")
@@ -83,7 +83,7 @@ async def test_link_has_the_logs_of_its_latest_failure() -> None:
     stability = replace(state.ring.stability or Stability(NOW), disturbances=tuple(failures))
     async with console(replace(state, ring=replace(state.ring, stability=stability))) as ui:
         await ui.press("2")
-        ui.pane.row_list.select(LinkItem(0))
+        ui.pane.select(LinkItem(0))
         await ui.press("o")
         focus = ui.pane.console.log_focus
         assert (ui.pane.heading, focus.title, focus.nodes, focus.at) == ("Logs", "link 0", ("node2",), NOW - 60)
@@ -105,11 +105,11 @@ async def test_unknown_problem_shows_its_effect_its_cause_a_new_line_and_the_key
     monkeypatch.setattr(FakeLogs, "new", (NewLine(WAITING, 58),))
     async with console(diagnosed_state()) as ui:
         await ui.until(lambda: WAITING.text in ui.words)
-        effect, _, cause_end, quote, step, blank = (row.line.plain.strip() for row in ui.pane.row_list.rows[:6])
-        assert (effect, cause_end[-1], blank) == ("Clients lack it.", "…", "")
+        effect, *_, cause_end, quote, step = (row.line.plain.strip() for row in ui.pane.top_rows)
+        assert (effect, cause_end[-1], step) == ("Clients  Clients lack it.", "…", "Next     Remove the cause.")
         assert WAITING.text in quote
         assert format_clock(WAITING.at) in quote
-        assert "Press o" in step
+        assert "o 1 new log line" in ui.words
 
 
 @pytest.mark.parametrize(("age", "is_quoted"), [(90, True), (130, False), (400, False)])
@@ -119,7 +119,7 @@ async def test_overview_quotes_no_old_line_for_a_problem_without_a_time(monkeypa
     ring = replace(state.ring, cib=replace(state.ring.cib, failures=()))
     state = replace(state, ring=ring, diagnosis=replace(state.diagnosis, ring=ring, symptoms=symptoms_of(ring)))
     async with console(state) as ui:
-        await ui.until(lambda: "Press o" in ui.words)
+        await ui.until(lambda: "o 1 new log line" in ui.words)
         assert (WAITING.text in ui.words) == is_quoted
 
 
@@ -128,15 +128,15 @@ async def test_overview_quotes_no_line_from_long_before_a_failure(monkeypatch, l
     state = diagnosed_state()
     monkeypatch.setattr(FakeLogs, "new", (NewLine(replace(WAITING, at=diagnosis_focus(state.diagnosis).at - lead)),))
     async with console(state) as ui:
-        await ui.until(lambda: "Press o" in ui.words)
+        await ui.until(lambda: "o 1 new log line" in ui.words)
         assert (WAITING.text in ui.words) == is_quoted
 
 
 async def test_keys_lead_to_the_problem_while_another_part_of_its_service_is_selected() -> None:
     state = diagnosed_state()
     async with console(state) as ui:
-        await ui.until(lambda: ui.pane._new_lines.excerpt is not None)
-        ui.pane.row_list.select(GridItem(overviews.VIP.service, overviews.VIP.name))
+        await ui.until(lambda: ui.pane.card.new_lines.excerpt is not None)
+        ui.pane.select(GridItem(overviews.VIP.service, overviews.VIP.name))
         await ui.press("o")
         assert ui.pane.console.log_focus.at == FAILED_AT
 
@@ -159,7 +159,7 @@ async def test_details_show_the_values_the_differences_and_the_parameters() -> N
     async with console(state, size=(100, 70)) as ui:
         ui.workflow.descriptions.description = Description(NOW, (definition,), (difference,), ("node3",))
         ui.workflow.descriptions.values = {"node1": {"timeline": "7"}, "node2": Unread("the query timed out on node2")}
-        ui.pane.row_list.select(service)
+        ui.pane.select(service)
         await ui.press("enter")
         await ui.until(lambda: "port=81 TCP port" in ui.words and "timeline 7" in ui.words)
         for text in ("shop is 2 on node2, but 1 on node1", "Not compared: node3", "timed out on node2"):

@@ -14,6 +14,7 @@ from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
+from corotui.console.render.labelled import as_sentence
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
@@ -273,7 +274,7 @@ def diagnosed(state, finding=console_states.FIREWALL, **fields):
 async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_the_step() -> None:
     state = diagnosed(console_states.ring(healthy=False))
     async with console(state) as ui:
-        assert state.diagnosis.guidance.title in ui.words
+        assert as_sentence(state.diagnosis.guidance.title) in ui.words
         ui.workflow.guidance = state.diagnosis.guidance
         await ui.press("f", "y")
         await ui.until(lambda: "verify_fix" in ui.called)
@@ -289,7 +290,7 @@ async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
     state = diagnosed(replace(overviews.database(), ring=replace(ring, nodes=tuple(views))))
     async with console(state) as ui:
         assert "All links to node2 are down" in ui.text
-        assert state.diagnosis.guidance.title not in ui.words
+        assert as_sentence(state.diagnosis.guidance.title) not in ui.words
 
 
 async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() -> None:
@@ -306,7 +307,7 @@ async def test_healthy_overview_mentions_a_node_that_was_lost_lately(cause: Know
     absence = Disturbance(DisturbanceKind.ABSENCE, NOW - 40, 20, ("node3",), is_planned=is_planned, explained_by=cause)
     state = overviews.database()
     async with console(replace(state, ring=with_past(state.ring, NOW, absence))) as ui:
-        assert ("Press 4" in ui.text) is not is_planned
+        assert ("4 What happened" in ui.text) is not is_planned
 
 
 async def test_wait_for_quorum_is_shown_once() -> None:
@@ -331,7 +332,7 @@ async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
 async def test_cause_that_is_too_long_ends_with_an_ellipsis() -> None:
     finding = replace(console_states.FIREWALL, what="The firewall drops it. " * 30)
     async with console(diagnosed(console_states.ring(healthy=False), finding)) as ui:
-        assert [line for line in ui.lines if "firewall drops it" in line][-1].rstrip().endswith("…")
+        assert [line for line in ui.lines if "firewall drops it" in line][-1].rstrip(" │").endswith("…")
 
 
 async def test_failed_query_of_pacemaker_is_shown_once() -> None:
@@ -355,21 +356,17 @@ async def test_doctor_offers_a_retry_after_a_manual_step() -> None:
 async def test_service_that_the_doctor_found_unusable_is_down_in_the_table_too() -> None:
     closed = replace(console_states.FIREWALL, breaks=(Subject(Part.SERVICE, "pgsql"),))
     async with console(diagnosed(overviews.database(), closed)) as ui:
-        assert any(line.split()[1:2] == ["pgsql"] and "down" in line.split() for line in ui.lines)
+        assert any(line.split()[2:3] == ["pgsql"] and "down" in line.split() for line in ui.lines)
 
 
-async def test_cause_stays_on_the_screen_when_it_pushes_the_selected_row_off() -> None:
+async def test_cause_stays_on_the_screen_while_the_services_are_scrolled() -> None:
     state = overviews.large(node_count=3, groups=20)
     long = replace(console_states.FIREWALL, what=f"First words. {'More words. ' * 20}")
     async with console(state) as ui:
-        row_list = ui.session.screen.pane.row_list
-        while row_list.scroll_offset.y == 0:
-            await ui.press("down")
-        await ui.press("up")
-        row_list.show_from(0)
-        await ui.settle()
+        await ui.press("tab", "end")
         await ui.become(diagnosed(state, long))
         assert "First words" in ui.text
+        assert "▌● app18" in ui.text
 
 
 async def test_f_runs_nothing_if_the_doctor_now_has_another_step() -> None:
@@ -383,7 +380,7 @@ async def test_f_runs_nothing_if_the_doctor_now_has_another_step() -> None:
 async def test_outdated_diagnosis_offers_no_step() -> None:
     state = diagnosed(console_states.ring(healthy=False), symptoms=frozenset())
     async with console(state) as ui:
-        assert "Next step" not in ui.text
+        assert "Next " not in ui.text
         await ui.press("f")
         assert "diagnose" not in ui.called
 

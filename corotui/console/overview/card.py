@@ -8,16 +8,7 @@ from corotui.cluster.gaps import QueryGap
 from corotui.console.controls import BORDERS, KeyButtons, Panel
 from corotui.console.keys import KeyBinding
 from corotui.console.new_line_watch import NewLineWatch
-from corotui.console.render.first_service import render_first_service
-from corotui.console.render.labelled import Entry, render_entries
 from corotui.console.render.layout import RenderContext, Row, StyleName, mark
-from corotui.console.render.problem import (
-    diagnosis_entries,
-    earlier_diagnosis_entries,
-    gap_entries,
-    past_entries,
-    present_entries,
-)
 from corotui.console.render.reboot import is_explained, render_interruption, render_reboot
 from corotui.console.render.ring import as_planned, render_operation_note
 from corotui.console.session import Session
@@ -27,6 +18,15 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.model import Overview
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
+lazy from corotui.console.render.first_service import render_first_service
+lazy from corotui.console.render.labelled import Entry, render_entries
+lazy from corotui.console.render.problem import (
+    diagnosis_entries,
+    earlier_diagnosis_entries,
+    gap_entries,
+    past_entries,
+    present_entries,
+)
 
 _OUTPUT_LINES = 5  # of a reboot's failed command
 _TALL = 16  # lines of room from which those are shown

@@ -22,9 +22,7 @@ from corotui.console.overview.card import Card
 from corotui.console.overview.ring import RingPanel
 from corotui.console.overview.services import ServicesPanel
 from corotui.console.panes.cluster import ClusterPane
-from corotui.console.panes.details import render_subject
 from corotui.console.reboot import reboot_key
-from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
 from corotui.console.render.grid import FENCE_DEVICES, GridItem
 from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import WIDE, Row, StyledLine
@@ -38,6 +36,8 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
 from corotui.workflow.state import WorkflowState
+lazy from corotui.console.panes.details import render_subject
+lazy from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
 
