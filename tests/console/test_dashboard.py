@@ -85,7 +85,8 @@ async def test_click_on_the_timeline_shows_that_moment() -> None:
         await ui.session.background.join()
         await ui.settle()
         assert ui.pane.heading == "Ring"
-        assert "the token was lost" in ui.words
+        assert "! corosync paused for 4.2 s on node1" in ui.words
+        assert "Internal error" not in ui.words
         assert "▲" in ui.text
 
 

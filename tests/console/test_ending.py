@@ -190,7 +190,7 @@ def test_sigcont_does_not_open_a_second_screen(cluster: Path) -> None:
     with started(cluster) as ui:
         ui.process.send_signal(signal.SIGCONT)
         ui.press("?")
-        ui.wait_for("w glossary")
+        ui.wait_for("w Glossary")
         assert_ends(ui, "SIGTERM")
         assert ui.output.count(b"\x1b[?1049h") == 1
 

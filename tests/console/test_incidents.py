@@ -82,7 +82,7 @@ async def test_node_names_stay_visible_when_the_timeline_scrolls() -> None:
     )
     async with console(replace(states.ring(), incidents=samples.report(long))) as ui:
         await ui.press("i", "end")
-        assert ["node1", "node2", "node3"] in [line.split()[1:] for line in ui.lines]
+        assert ["node1", "node2", "node3"] in [line.strip("│").split()[1:] for line in ui.lines]
 
 
 async def test_report_is_written_but_another_file_is_not_replaced(tmp_path: Path, monkeypatch) -> None:

@@ -61,7 +61,7 @@ def test_console_renders_handles_keys_and_exits(cluster: str) -> None:
         ui.wait_for("Software")
         ui.wait_for("add node")
         ui.press("?")
-        ui.wait_for("w glossary")
+        ui.wait_for("w Glossary")
         ui.press("Esc")
         time.sleep(0.3)  # otherwise Esc and q would form an escape sequence
         ui.press("q")
@@ -99,7 +99,7 @@ def test_ctrl_z_suspends_and_fg_resumes(cluster: str) -> None:
         ui.press("fg", "Enter")
         ui.wait_for("add node")
         ui.press("?")
-        ui.wait_for("w glossary")
+        ui.wait_for("w Glossary")
 
 
 def test_ctrl_z_without_a_shell_is_refused(cluster: str) -> None:
@@ -150,7 +150,7 @@ def test_non_utf8_mouse_report_does_not_end_the_console(cluster: str) -> None:
         os.write(ui.master, b"\x1b[M \xff\xfe")
         time.sleep(0.5)
         ui.press("?")
-        ui.wait_for("w glossary")
+        ui.wait_for("w Glossary")
 
 
 def test_no_mouse_option_disables_mouse_reporting(cluster: str) -> None:
@@ -186,7 +186,7 @@ def test_console_reports_an_internal_error_and_keeps_running(cluster: str) -> No
         ui.press("l")
         ui.wait_for("Internal error in corotui: ZeroDivisionError")
         ui.press("?")
-        ui.wait_for("w glossary")
+        ui.wait_for("w Glossary")
         ui.press("q")
         ui.wait_for("No nodes yet.")
         ui.press("q")

@@ -321,6 +321,9 @@ class FakeWorkflow(Workflow):
     async def find(self, since: float) -> None:
         await self._work("find", since)
 
+    async def activity(self, nodes, stall, *, has_gap: bool) -> list:
+        return []  # the journals show no job
+
     async def review(self) -> None:
         await self._work("review")
 
