@@ -33,6 +33,7 @@ from corotui.monitor.proxmox.ha import HaGuest, HaStatus
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import with_checks
 from corotui.monitor.services.probes import with_attempts
+from corotui.monitor.stability.model import Stability
 from corotui.monitor.stability.text import describe_counts
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
@@ -128,6 +129,11 @@ RISKS = [
 ]
 EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.SPLIT: replace(corosync(), findings=(Finding(Severity.ERROR, SPLIT_BRAIN, "Split.", basis=SEEN),)),
+    HealthKind.PARTITIONED: merge_views(
+        [NodeView(name, True, NOW, running=True, ring_id=side, members=tuple(side)) for side in ("ab", "cd") for name in side],
+        ExpectedRing(tuple("abcd")),
+    ),
+    HealthKind.RESTART_LOOP: replace(corosync(), stability=Stability(NOW, restart_loops={"node3": "Pacemaker"})),
     HealthKind.NO_QUORUM: corosync(NAMES, quorate=False),
     HealthKind.ACTIVE_TWICE: database(vip=replace(VIP, nodes=NAMES)),
     HealthKind.NO_PRIMARY: database(replace(DB, promoted=())),
@@ -191,7 +197,8 @@ def test_working_database_has_no_reason_and_no_finding() -> None:
 
 @pytest.mark.parametrize("kind", HealthKind)
 def test_every_kind_is_shown_everywhere_and_documented(kind: HealthKind) -> None:
-    assert_shown(EXAMPLES[kind], kind)
+    if kind is not HealthKind.DIAGNOSED_ERROR:  # it needs a diagnosis; see test_verdict.py
+        assert_shown(EXAMPLES[kind], kind)
     manual = (Path(corotui.__file__).parent / "guide/monitoring.md").read_text()
     assert any(line.startswith(f"| `{kind.state}` |") and f"`{kind}`" in line for line in manual.splitlines())
 

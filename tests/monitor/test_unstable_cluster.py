@@ -15,7 +15,7 @@ def test_token_loss_changes_neither_health_state_nor_exit_code() -> None:
     ring = with_past(RING, NOW, Disturbance(DisturbanceKind.TOKEN_LOST, NOW - 600, 5.0))
     health = cluster_verdict(ring)
     assert health.has(HealthKind.UNSTABLE)
-    assert (health.state, health.is_working) == (HealthState.HEALTHY, True)
+    assert (health.state, health.healthy) == (HealthState.HEALTHY, True)
     assert (cluster_verdict(ring).exit_code, cluster_verdict(ring).check_state) == (0, CheckState.OK)
 
 

@@ -17,6 +17,8 @@ from tests.support.cases.screens import monitored_state
 from tests.support.past import recordings as past
 from tests.support.sequences import recordings as sequences
 
+pytestmark = pytest.mark.slow
+
 EXIT_CODES = {"critical": 1, "faulty": 1, "unknown": 0, "degraded": 0, "at-risk": 0, "healthy": 0}
 MOVING = {"12045.json.xz", ("2.json.xz", 0, 7), ("2.json.xz", 0, 8), ("2.json.xz", 0, 15), ("alone.xz", 11, 0)}
 """In these recordings, a loop or a flapping link has changed the cluster between the samples of two commands."""

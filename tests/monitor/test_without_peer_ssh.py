@@ -19,6 +19,7 @@ from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.query import unreachable_view
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.monitor.proxmox.ha import HaStatus
 from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
 from corotui.ssh.fanout import Shells
@@ -103,7 +104,7 @@ def test_peer_without_the_vote_of_the_quorum_device_is_a_fault(silent: tuple[str
 
 def test_failed_login_does_not_suggest_a_fault_of_pmxcfs() -> None:
     local = replace(node_view("node1"), pmxcfs=Pmxcfs(PmxcfsState.OK, online=EXPECTED.nodes))
-    assert cluster_verdict(seen_from(local)).state is HealthState.HEALTHY
+    assert cluster_verdict(replace(seen_from(local), ha=HaStatus(0.0))).state is HealthState.HEALTHY
     assert seen_from(local, replace(EXPECTED, ssh_optional=())).pmxcfs_severity is Severity.WARNING
 
 

@@ -13,7 +13,7 @@ from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.model import CheckState
 
 NO_FAILURE = "corotui finds no failure"
-_BETWEEN_ROUNDS = "no failure at this moment, but a loop may continue"
+_BETWEEN_ROUNDS = "not fully checked (a loop may continue)"
 _JOINING = 45.0  # seconds from the start of Pacemaker until its node is online, which can include an election
 _OF_RESOURCES = Failed.SERVICE | Failed.INSTANCE
 _URGENCY = {state: urgency for urgency, state in enumerate(reversed(HealthState))}
