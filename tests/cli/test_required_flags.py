@@ -157,9 +157,10 @@ def test_restore_that_restarts_all_nodes_requires_allow_quorum_loss(cluster: Mac
     assert all(b"ip_version" not in conf for conf in cluster.confs)
 
 
-def test_plan_lists_required_flag_and_exits_zero(cluster: Machines, run: CommandLine) -> None:
+def test_plan_lists_required_flag_and_exits_as_apply_does(cluster: Machines, run: CommandLine) -> None:
     cluster.directory.write_conf(STOPPED)
-    assert run.json("plan", cluster.directory.path)["required_flags"] == [QUORUM]
+    assert run.json("plan", cluster.directory.path, code=4)["required_flags"] == [QUORUM]
+    run("apply", cluster.directory.path, "--yes", code=4)
 
 
 def skip_execution(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:

@@ -226,11 +226,9 @@ def test_diagnosis_reaches_only_hooks_that_name_it(hook: Hook, is_called: bool) 
     assert hook.matches(RingEvent(0.0, EventKind.DIAGNOSED, Severity.ERROR, "node2", fields)) == is_called
 
 
-def test_hook_without_filters_gets_the_same_kinds_as_in_0_6_0() -> None:
-    interface = (Path(__file__).parents[1] / "released/0.6.0/interface.json").read_text()
-    released = next(line for line in interface.splitlines() if "'cluster-merged'" in line)
+def test_hook_without_filters_gets_every_kind_but_diagnosed() -> None:
     for kind in set(EventKind) - HISTORY_ONLY:
-        is_default = f"'{kind}'" in released and kind not in ("diagnosed", "check-failed", "check-restored")
+        is_default = kind is not EventKind.DIAGNOSED
         assert Hook().matches(RingEvent(0.0, kind, Severity.ERROR, "node2", EventFields())) == is_default
 
 

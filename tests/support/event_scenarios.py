@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from corotui.diagnosis.incidents.cluster_events import logged_events
+from corotui.monitor.events.outages import OutageTracker
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.history.store import changes_in_gap
-from corotui.monitor.model import DeviceView, Ring, RingEvent
+from corotui.monitor.model import ClientAttempt, DeviceView, Ring, RingEvent
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import CheckTracker
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
@@ -160,4 +161,8 @@ def all_events() -> list[RingEvent]:
     for outcome in (CheckOutcome.FAILED, CheckOutcome.PASSED):
         result = ServiceCheckResult("pgsql", outcome, "node2", "read-only")
         checked += tracker.update(replace(overviews.database().ring, checks=(result,)), START + len(checked))
+    outages = OutageTracker()
+    for error in ("refused", ""):
+        probed = replace(overviews.database().ring, clients={"pgsql": ClientAttempt("TCP port 5432", error)})
+        checked += outages.update(probed, START + len(checked))
     return [event for events in (*current_scenarios().values(), *logged, diagnosed, checked) for event in events]

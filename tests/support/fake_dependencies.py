@@ -13,6 +13,9 @@ from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.examine import Examination
 from corotui.errors import NodeUnreachableError
+from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import NodeView
 from corotui.setup.network.probing.observations import EndObservation, EndState, Observations, ProbePath
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
@@ -99,11 +102,15 @@ def use(**doubles: object) -> None:
 
 
 def _with_case(examine: Callable[..., Awaitable[Examination]]) -> Callable[..., Awaitable[Examination]]:
-    """Let a double return only findings. They replace the results of the checks, on a cluster without evidence."""
+    """Let a double return only findings. They replace the results of the checks, on a healthy cluster."""
 
     async def examine_case(shells: Shells, **options: object) -> Examination:
         found = await examine(shells, **options)
         _replaced.setattr("corotui.diagnosis.doctor.diagnose.run_checks", lambda _: list(found.findings))
+        names = tuple(node.name for node in options["cluster"].nodes)
+        views = [NodeView(name, True, 0.0, running=True, quorate=True, members=names) for name in names]
+        ring = merge_views(views, ExpectedRing(names))
+        _replaced.setattr("corotui.diagnosis.doctor.diagnose.diagnosed_ring", lambda *_: ring)
         return replace(found, case=Case(build_context(options["cluster"], (), None)))
 
     return examine_case

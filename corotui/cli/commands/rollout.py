@@ -17,12 +17,14 @@ from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.directory.directory import Directory
+from corotui.engine.approve.admission import refuse_unfinished
 from corotui.engine.approve.approval import refusals_of
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.generations import GenerationStore, describe_changes
 from corotui.engine.record.journal import Journal, describe_interrupted
 from corotui.engine.requests import ConfRequest
 from corotui.errors import UsageError
+from corotui.workflow.command_approvals import refuse_unapproved
 from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.pull import UNSAVED_EDIT
 from corotui.workflow.workflow import Workflow
@@ -38,13 +40,19 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
         workflow.members.skip_nodes(args.without)
         await workflow.connect_all()
         setup = await workflow.fixes.plan_setup()
-        is_refused = bool(refusals_of(setup) or workflow.approvals.pending_for(setup))
+        conflict = None if setup.is_empty else await refuse_unfinished(workflow.directory, await workflow.shells.open())
+        unapproved = workflow.approvals.pending_for(setup)
         # If there is nothing to change, no rollout can have been left half done.
         lost_journal = "" if setup.is_empty else workflow.state.lost_journal
     out.document(plan_document(setup, open_run or lost_journal))
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
     print_plan(out, setup, is_preview=True)
+    if conflict is not None and not open_run:
+        out.important(f"{out.mark('warning')} {conflict.sentence} {conflict.next_step}")
+    if unapproved:
+        out.important(f"{out.mark('warning')} {refuse_unapproved(unapproved)}")
+    is_refused = bool(refusals_of(setup) or conflict or unapproved)
     return exit_codes.REFUSED if is_refused else exit_codes.DONE
 
 
