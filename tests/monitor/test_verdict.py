@@ -80,6 +80,10 @@ def test_other_restarts_are_no_loop(lines) -> None:
     assert not verdict_with(log_of(*lines)).has(HealthKind.RESTART_LOOP)
 
 
+def test_loop_lasts_until_a_newer_log_shows_its_end() -> None:
+    assert verdict_with(log_of(*at(PACEMAKER, 147, 127, 107), now=NOW - 100)).has(HealthKind.RESTART_LOOP)
+
+
 def test_loop_is_found_across_several_reads_of_the_log() -> None:
     first = log_of(*at(PACEMAKER, 47, 27), now=NOW - 20)
     assert verdict_with(first.continued(log_of(*at(PACEMAKER, 27, 7)))).has(HealthKind.RESTART_LOOP)

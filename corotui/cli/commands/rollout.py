@@ -40,7 +40,7 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
         workflow.members.skip_nodes(args.without)
         await workflow.connect_all()
         setup = await workflow.fixes.plan_setup()
-        conflict = None if setup.is_empty else await refuse_unfinished(workflow.directory, await workflow.shells.open())
+        conflict = await refuse_unfinished(workflow.directory, await workflow.shells.open())
         unapproved = workflow.approvals.pending_for(setup)
         # If there is nothing to change, no rollout can have been left half done.
         lost_journal = "" if setup.is_empty else workflow.state.lost_journal

@@ -67,13 +67,19 @@ def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) 
         {node: log.booted_at for node, log in logs.items() if log.booted_at is not None},
         {node: log.ahead for node, log in logs.items()},
         not logs or any(logs_links(view) for view in ring.nodes if view.name in logs),
-        _restart_loops(logs, now),
+        _restart_loops(ring, logs, now),
     )
 
 
-def _restart_loops(logs: Mapping[str, NodeLog], now: float) -> Mapping[str, str]:
-    daemons = {node: looping_daemon(log.daemon_events, log.booted_at, now) for node, log in sorted(logs.items())}
-    return frozendict({node: daemon for node, daemon in daemons.items() if daemon})
+def _restart_loops(ring: Ring, logs: Mapping[str, NodeLog], now: float) -> Mapping[str, str]:
+    loops = {}
+    for view in ring.nodes:
+        if log := logs.get(view.name):
+            # Only a newer log can show that a round is overdue, but an unreachable node sends none.
+            known_until = log.until if view.reachable else now
+            if daemon := looping_daemon(log.daemon_events, log.booted_at, known_until):
+                loops[view.name] = daemon
+    return frozendict(loops)
 
 
 def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:

@@ -16,6 +16,7 @@ from corotui.monitor.stability.diagnosed import DiagnosedSettings
 from corotui.monitor.stability.merging import merged_intervals, merged_past, past_after
 from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability
 from corotui.monitor.stability.readings import ReadingLog
+from corotui.monitor.stability.restart_loops import looping_daemon
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
 from corotui.monitor.stability.samples import SampledPast
 from corotui.ssh.fanout import wait_for_event
@@ -114,7 +115,7 @@ class StabilityWatch:
                 await self._refresh(shell, age)
                 on_update()
                 age = self._look_back
-                was_signaled = await wait_for_event(self._signaled, pause)
+                was_signaled = await wait_for_event(self._signaled, min(pause, self._longest_pause()))
                 pause = _FOLLOW_UP if was_signaled else _ROUTINE
                 if was_signaled:
                     await asyncio.sleep(_SETTLE)
@@ -127,6 +128,13 @@ class StabilityWatch:
                 read.cancel()
             await asyncio.gather(*self._reads.values(), return_exceptions=True)
             self._reads.clear()
+
+    def _longest_pause(self) -> float:
+        """Nothing signals that a restart loop has ended."""
+        views = self._ring.nodes if self._ring else ()
+        logs = [self._logs[view.name] for view in views if view.reachable and view.name in self._logs]
+        has_loop = any(looping_daemon(log.daemon_events, log.booted_at, log.until) for log in logs)
+        return _FOLLOW_UP if has_loop else _ROUTINE
 
     async def _refresh(self, shell: OpenShell, age: float) -> None:
         """A node that has just lost power still counts as reachable, so a slow read continues in the background."""
@@ -184,4 +192,5 @@ def _signs(ring: Ring) -> object:
         (view.reachable, view.running, view.ring_id, view.quorate, view.token_losses, view.retransmits, view.last_pause)
         for view in ring.nodes
     ]
-    return views, ring.members_without_pacemaker
+    members = ring.pacemaker.members if ring.pacemaker else ()
+    return views, [node.name for node in members if not node.online or node.shutting_down]
