@@ -69,7 +69,7 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
             "troubles": {"type": "array", "description": "The reasons in sentences.", "items": _trouble_schema()},
             "diagnosed": {"type": "boolean", "description": "Whether it includes what only the doctor reads."},
         },
-        "required": ["state", "reasons", "troubles", "diagnosed"],
+        "required": ["state", "reasons"],
     }
     known["$defs"]["RingEvent"] = event_schema()
     known["$defs"].update(schema_definitions())

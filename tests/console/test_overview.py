@@ -325,7 +325,7 @@ async def test_header_does_not_repeat_a_warning_of_pacemaker() -> None:
     ring = replace(state.ring, findings=(warning,), pacemaker_severity=Severity.WARNING)
     async with console(replace(state, ring=ring)) as ui:
         assert ui.text.count("ipmi has failed") == 1
-        assert "at risk" in ui.text
+        assert "fence device down" in ui.lines[0]
 
 
 async def test_cause_that_is_too_long_ends_with_an_ellipsis() -> None:

@@ -133,6 +133,4 @@ def _views_agree(case: RecordedCase, doctor: Document, status: Document, *, has_
     is_calm = status["health"]["state"] in ("healthy", "at-risk")
     if case.before.is_served is False and is_calm:
         return False
-    if [reason["kind"] for reason in status["health"]["reasons"]][:1] == ["probe-failed"]:  # vaguer than the doctor
-        return case.before.is_served is False and has_problem
     return status["health"]["state"] == doctor["health"]["state"] and is_calm != has_problem
