@@ -6,7 +6,6 @@ from ipaddress import ip_network
 from pathlib import Path
 
 import pytest
-from textual import events
 
 from corotui.changes.config.model import Plan
 from corotui.changes.quorum_device.request import Algorithm, AlgorithmNeededError
@@ -779,7 +778,5 @@ async def test_refusal_that_cannot_be_overridden_is_shown_without_a_prompt() -> 
 
 async def test_keys_typed_while_a_dialog_is_opening_go_to_that_dialog() -> None:
     async with console(console_states.ring()) as ui:
-        for _ in range(4):
-            ui.app.post_message(events.Key("question_mark", "?"))
-        await ui.settle()
+        await ui.press_at_once(*["question_mark"] * 4)
         assert len(ui.app.screen_stack) <= 2, "the same dialog is open more than once"

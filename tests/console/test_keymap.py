@@ -221,4 +221,4 @@ async def test_help_shows_all_keys_without_scrolling_at_80x24(step: Step) -> Non
         assert isinstance(ui.app.screen, HelpDialog)
         for key in (*ui.pane.key_bindings(ui.workflow.state), *ui.session.screen.global_keys):
             shown = re.escape(display_key(key.key, ascii=False))
-            assert re.search(rf"(^ |  ){shown} ", ui.text, re.MULTILINE), key.label
+            assert re.search(rf"(^│ |  ){shown} ", ui.text, re.MULTILINE), key.label

@@ -70,6 +70,7 @@ def test_healthy_is_green_in_the_header() -> None:
 
 async def test_large_cluster_shows_the_primary_and_finds_a_folded_member() -> None:
     async with console(overviews.large(groups=100)) as ui:
+        await ui.press("tab", *["down"] * 6)
         assert "★ node32" in ui.text
         assert GridItem("app99", "app99-0") in subjects(ui), "a service that is down is unfolded"
         assert GridItem("app57", "app57-3") not in subjects(ui)
@@ -236,7 +237,7 @@ async def test_only_working_fence_devices_share_a_row() -> None:
     devices = (POWER, replace(POWER, name="pdu"), replace(POWER, name="stopped", nodes=()))
     async with console(overviews.with_services(*devices)) as ui:
         assert subjects(ui)[-3:] == [None, GridItem("stopped"), FENCE_DEVICES]
-        await ui.press("end", "enter")
+        await ui.press("tab", "end", "enter")
         assert subjects(ui)[-3:] == [FENCE_DEVICES, GridItem("ipmi"), GridItem("pdu")]
 
 

@@ -34,7 +34,7 @@ async def test_host_key_prompt_shows_full_fingerprint_on_a_narrow_screen() -> No
         question = ui.prompter.host_key("node1", "10.77.0.1", 22, "ecdsa-sha2-nistp256", FINGERPRINT)
         pending = await ui.open_prompt(question)
         assert "ssh-keygen -lf /etc/ssh/ssh_host_ecdsa_key.pub" in ui.words
-        assert FINGERPRINT in "".join(ui.text.split())
+        assert FINGERPRINT in ui.words.replace(" ", "")
         await ui.press("enter")
         assert await pending is False
 
@@ -151,7 +151,7 @@ async def test_unexpected_prompt_highlights_no_button_until_it_starts_accepting_
     monkeypatch.setattr(dialogs, "PAUSE", 1.0)
     async with console(console_states.ring_with_device()) as ui:
         await ui.press_blindly("v", "y")
-        while "n cancel" not in ui.text:
+        while "n Cancel" not in ui.text:
             await ui.process_messages()
         assert "[n Cancel]" not in ui.text
         await ui.settle()

@@ -21,6 +21,7 @@ lazy from corotui.console.dialogs.manual import ManualSearchDialog
 
 _COLUMN = 7  # width of the label column, in cells
 _GRID_GAP = 2  # cells between two keys of a row
+_GRID_CELL = 19  # the usual width of a key with its label, so that the columns of all groups line up
 _SCOPES = {
     KeyScope.SCREEN: "This screen",
     KeyScope.SELECTION: "The selection",
@@ -126,7 +127,7 @@ class HelpDialog(Dialog[None]):
     def _render_key_grid(self, keys: Sequence[KeyBinding], context: RenderContext) -> list[Row]:
         """Return the keys with their short labels, several in each row."""
         cells = [StyledLine((f"{self._display_key(key):<3} ", "key"), key.label) for key in keys]
-        width = max((cell.width for cell in cells), default=0) + _GRID_GAP
+        width = max([_GRID_CELL, *(cell.width + _GRID_GAP for cell in cells)])
         per_row = max(1, context.width // width)
         padded = [cell.pad(width) for cell in cells]
         return [Row(StyledLine(*padded[start : start + per_row])) for start in range(0, len(padded), per_row)]
