@@ -181,8 +181,8 @@ class Guard:
         # An operator who accepts an unknown state hopes that the standby has the data. Now it is known to lack some.
         if harm.kind is HarmKind.DATA_LOSS:
             return False
-        # The plan has announced its rollback, which repeats the interruptions of the change.
-        if step.direction is Direction.ROLLBACK:
+        # The plan has announced its rollback, which repeats the interruptions of the change, but resets no node.
+        if step.direction is Direction.ROLLBACK and harm.kind is not HarmKind.RESET:
             return True
         return self.accepted.covers(Harm(HarmKind.UNKNOWN, harm.subject))
 

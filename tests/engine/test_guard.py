@@ -25,6 +25,7 @@ OUTAGE = Harm(HarmKind.OUTAGE, "db")
 DATA_LOSS = Harm(HarmKind.DATA_LOSS, "db")
 UNKNOWN = Harm(HarmKind.UNKNOWN)
 QUORUM_LOSS = Harm(HarmKind.QUORUM_LOSS)
+RESET = Harm(HarmKind.RESET, "node3")
 NOTHING = StepEffect()
 UNREAD = Unread("the query timed out")
 MOVE = StepEffect((INTERRUPTION,), next_hosts=(("db", "node2"),), remaining_standbys=(("db", "node3"),))
@@ -81,6 +82,8 @@ async def passes(guard: Guard, step: GuardedStep, *effects, **more) -> bool:
         ((DATA_LOSS,), STANDBY, LOSS, True),
         ((UNKNOWN, Harm(HarmKind.UNKNOWN_DATA, "db")), STANDBY, LOSS, False),
         ((), ROLLBACK, LOSS, False),
+        ((), ROLLBACK, StepEffect((RESET,)), False),
+        ((RESET,), ROLLBACK, StepEffect((RESET,)), True),
         ((), STANDBY, OTHER_STOP, False),
         ((), START, OTHER_STOP, True),
         ((UNKNOWN,), STANDBY, OTHER_STOP, True),

@@ -1,9 +1,12 @@
 """Scenarios in which a change can easily violate an invariant."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.simulation.changes import changes_of
 from tests.support.simulation.driver import Start
+from tests.support.simulation.layouts import LAYOUTS
 from tests.support.simulation.scenarios import run_safely
 
 pytestmark = pytest.mark.root
@@ -133,3 +136,23 @@ def test_recovery_does_no_harm_that_its_plan_has_not_announced(scenario: str) ->
 
 def test_failed_cleanup_of_a_quorum_device_is_not_a_success() -> None:
     run_safely("pair/qdevice/request-fails@qdevice-end#1/recover+30/colleague/first")
+
+
+def test_rollback_keeps_the_nodelist_while_a_new_node_may_still_run() -> None:
+    run = run_safely("preferred/member-add/queries-fail@105/undo+2/pacemaker")
+    assert "may still be a member" in run.workstation.invocations[0].last_message
+
+
+def test_rollback_that_would_reset_a_node_is_left_to_recover(start: Start) -> None:
+    driver = start(replace(LAYOUTS["sbd"], size=1))
+    driver.at("request-fails", request="start-pacemaker")
+    driver.accept("member add node2", code=1)
+    assert "not rolled back, because that would reset a node" in driver.last.last_message
+    assert "corosync" in driver.cluster.nodes["node2"].units
+    assert "reset" in driver.refusal_codes("recover", "--undo")
+    driver.accept("recover")
+
+
+def test_single_node_gets_a_second_one(start: Start) -> None:
+    driver = start(replace(LAYOUTS["corosync"], size=1))
+    assert driver.run("member", "add", "node2", "--yes")["result"] == "done"

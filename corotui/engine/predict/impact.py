@@ -240,7 +240,7 @@ class Impact:
     resets_all: bool = False
     """True if no node of the cluster escapes a reset."""
     rollback_resets: tuple[Reset, ...] = ()
-    """Further nodes that are reset if the change fails and is rolled back."""
+    """Further nodes that a rollback can reset. Such a rollback is not automatic."""
     risks: tuple[StackRisk, ...] = ()
     """The conditions that the change introduces, under which a later event resets nodes or stops services."""
     resources: tuple[ResourceImpact, ...] = ()

@@ -243,7 +243,7 @@ def describe_risks(impact: Impact) -> Iterator[str]:
     if impact.rollback_interruptions:
         yield f"A rollback may interrupt {format_list(impact.rollback_interruptions, most=4)} again."
     for group in group_resets(impact.rollback_resets):
-        yield f"A rollback is not harmless. {describe_resets(group)}"
+        yield f"corotui will not roll back automatically if that would reset a node. {describe_resets(group)}"
 
 
 def _quorum_assurance(quorum: QuorumImpact) -> Iterator[str]:

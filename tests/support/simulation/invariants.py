@@ -74,7 +74,7 @@ def _announced(invocation: Invocation, harm: Harm, resources: list[str]) -> floa
             if _announces_data_harm(impact, harm):
                 return math.inf
         elif harm.kind == RESET:
-            total += any(reset.node == harm.subject for reset in (*impact.resets, *impact.rollback_resets))
+            total += any(reset.node == harm.subject for reset in impact.resets)
         elif any(item.service == harm.subject and item.effect not in _HARMLESS for item in impact.services):
             per_node = 0 if impact.has_exact_nodes else len(impact.restarted)
             stops = Counter(item.resource for item in impact.actions if item.interrupts)

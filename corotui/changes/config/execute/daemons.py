@@ -624,8 +624,8 @@ async def _ask_to_reload(run: RolloutRun) -> StepObstacle | None:
     is_depleted = supervisor.nodes_with(DeviationKind.NODE_LOST, DeviationKind.NODE_UNREACHABLE)
     if run.is_rolling_back or not (adds_device or adds_node or is_depleted):
         return None
-    if plan.nodes_out and option_value(parse(plan.conf), "quorum.two_node") == "1":
-        return None  # two_node has stayed on, so one vote is still enough
+    if plan.expected_ring.total_votes == 2 and option_value(parse(plan.conf), "quorum.two_node") == "1":
+        return None  # with two_node, one vote is still enough
     # A node whose Pacemaker shuts down is still a member, but corosync usually stops next.
     sample = await supervisor.check_services()
     leaving = supervisor.nodes_with(DeviationKind.PACEMAKER_STOPPED, DeviationKind.NODE_LOST)

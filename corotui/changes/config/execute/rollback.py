@@ -3,11 +3,14 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from corotui.changes.config.execute.daemons import (
     confirm_ring,
     delete_saved_packages,
+    nodes_to_restore,
     problems_by_node,
+    query_cluster,
     restore_daemons,
     restore_leaving_nodes,
 )
@@ -25,13 +28,18 @@ from corotui.changes.config.execute.rollback_check import ExpectedSums, outdated
 from corotui.changes.config.execute.run import (
     RolloutRun,
 )
+from corotui.changes.config.plan.recovery import rollback_impact
 from corotui.changes.config.proxmox.completion import complete_rollback
 from corotui.changes.config.proxmox.publishing import is_restoring, restored_conf, restored_sums
 from corotui.cluster.events import ProgressState, StepChanged
 from corotui.cluster.phrasing import format_by_node, format_count, format_list
+from corotui.diagnosis.resets.consequences import Reset, ResetReason
+from corotui.engine.approve.harms import Harm, HarmKind
+from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
 from corotui.engine.record.journal import (
     LEAVE,
+    START,
     UNDO,
     RunState,
 )
@@ -39,7 +47,7 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, WorkError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
-from corotui.ssh.fanout import NodeResults, all_errors
+from corotui.ssh.fanout import NodeResults, all_errors, on_nodes
 
 
 async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) -> tuple[Outcome, NodeResults[str]]:
@@ -48,7 +56,10 @@ async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) 
     Returns the outcome and the result of each node, which is an error unless the node was verified as restored.
     For `reported`, see `describe_rollback`.
     """
-    failures = await _restore(run)
+    new = await _stop_new_nodes(run)
+    if await _has_new_member(run, new):
+        return _halt(run, new)
+    failures = await _restore(run, new)
     before = (
         *(node.name for node in run.plan.nodes if node.was_in_ring),
         *(node.name for node in run.plan.members.leaving if node.was_running),
@@ -67,6 +78,47 @@ async def roll_back(run: RolloutRun, reported: Mapping[str, str] | None = None) 
     result_text = f"{result_text} {_describe_installations(run)}".rstrip()
     undone = Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before))
     return with_device_problems(undone, await device_problems(run, ring, run.plan.current_conf)), remaining
+
+
+async def _stop_new_nodes(run: RolloutRun) -> NodeResults[str]:
+    """Begin the rollback. The new nodes leave before any file changes, because Proxmox VE reloads a new file itself."""
+    run.report_step(UNDO, ProgressState.RUNNING)
+    return await restore_new_nodes(run)
+
+
+async def _has_new_member(run: RolloutRun, new: NodeResults[str]) -> bool:
+    """True if a new node that was not stopped may be a member. The previous nodelist would get it fenced."""
+    if not new.failed or not run.journal.step_began(run.run_id, START):
+        return False
+    ring = await query_cluster(run)
+    return any(ring.may_be_member(name) for name in new.errors)
+
+
+def _halt(run: RolloutRun, new: NodeResults[str]) -> tuple[Outcome, NodeResults[str]]:
+    run.report_step(UNDO, ProgressState.FAILED)
+    run.end(RunState.OPEN)
+    sentences = format_by_node({name: error.what for name, error in new.errors.items()})
+    what = (
+        f"The rollback has halted, because {format_list(list(new.errors))} may still be a member, and the previous "
+        f"nodelist could get it fenced. {' '.join(sentences)} The members keep the new configuration."
+    )
+    return Outcome(RolloutStatus.FAILED, what), NodeResults[str](new.errors)
+
+
+async def unaccepted_resets(run: RolloutRun, ring: Ring) -> list[Reset]:
+    """Return the resets that a rollback would cause now, and that the operator has not accepted."""
+    plan = run.plan
+    if not plan.impact.layers:
+        return []
+    nodes = run.shells.for_nodes((*plan.names, *plan.members.leaving_names))
+    answers = await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))
+    touched = nodes_to_restore(run.journal.entries(run.run_id))
+    impact = rollback_impact(plan, touched, plan.current_conf, ring, answers.ok, is_unmanaged=run.is_detached).impact
+    # A start of Pacemaker has its own check, which leaves corosync and the files restored.
+    resets = [reset for reset in impact.resets if reset.reason is not ResetReason.STARTUP_FENCING]
+    if not resets and (answers.failed or impact.is_unknown):
+        resets = list(plan.impact.rollback_resets)
+    return [reset for reset in resets if not run.guard.accepted.covers(Harm(HarmKind.RESET, reset.node))]
 
 
 UNCHANGED = "No node was changed."
@@ -100,14 +152,12 @@ async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
 
     Return the result of each node. If any is not verified as restored, the run stays unfinished for `recover`.
     """
-    return await _verify_and_end(run, await _restore(run))
+    return await _verify_and_end(run, await _restore(run, await _stop_new_nodes(run)))
 
 
-async def _restore(run: RolloutRun) -> NodeResults[str]:
-    """Run the steps of the rollback, and return the errors of the nodes on which a step failed."""
-    run.report_step(UNDO, ProgressState.RUNNING)
+async def _restore(run: RolloutRun, new: NodeResults[str]) -> NodeResults[str]:
+    """Run the steps that follow `_stop_new_nodes`, and return the errors of the nodes on which a step failed."""
     files = await restore_files(run)
-    new = await restore_new_nodes(run)
     daemons = await restore_daemons(run, without={*files.errors, *new.errors})
     left = await _restore_removed(run)
     with suppress(CorotuiError):  # a lost node is already in the results above

@@ -54,6 +54,7 @@ from corotui.changes.config.execute.rollback import (
     roll_back_commit,
     roll_back_staging,
     rollback_advice,
+    unaccepted_resets,
 )
 from corotui.changes.config.execute.run import (
     NO_CALLBACKS,
@@ -75,6 +76,7 @@ from corotui.changes.config.proxmox.ha import pause_ha
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.diagnosis.resets.reset_text import describe_resets, group_resets
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.change import Ending, LockedChange, run_change
@@ -303,10 +305,16 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
 
 async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
     """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
-    if reload_back_costs_quorum(run.plan, await query_cluster(run)):
+    ring = await query_cluster(run)
+    if reload_back_costs_quorum(run.plan, ring):
         run.end(RunState.OPEN)
         what = f"{failed.what} The change was not rolled back, because the cluster could lose quorum."
         return replace(failed, what=what, next_step=f"Bring the missing members back. {RECOVER}")
+    if resets := await unaccepted_resets(run, ring):
+        run.end(RunState.OPEN)
+        reasons = " ".join(map(describe_resets, group_resets(resets)))
+        what = f"{failed.what} The change was not rolled back, because that would reset a node. {reasons}"
+        return replace(failed, what=what, next_step=f"{RUN_DOCTOR} {RECOVER}")
     run.note(f"{failed.what} Rolling back.")
     run.ignore_stop_requests()  # an earlier stop request must not cut the rollback short
     undone, remaining = await roll_back(run, failed.problems)
