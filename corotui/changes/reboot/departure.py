@@ -3,12 +3,12 @@
 from typing import Protocol
 
 from corotui.changes.config.proxmox.faults import describe_fault
+from corotui.changes.config.proxmox.guests import list_guests, read_ha, read_running_guests
 from corotui.changes.config.proxmox.health import probe_state
 from corotui.changes.reboot.checks import require_quorum_without
 from corotui.changes.reboot.job import poll_job
 from corotui.changes.reboot.model import RebootStep
 from corotui.changes.reboot.proxmox_drain import as_surprise, describe_occupied, find_ceph_obstacle, wait_for_reaction
-from corotui.changes.reboot.proxmox_state import list_guests, read_ha, read_running_guests
 from corotui.changes.reboot.run import RebootRun
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.returning import ReturningNode

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
+from corotui.changes.config.proxmox.guests import containers_of
 from corotui.changes.reboot.model import RebootRequest
-from corotui.changes.reboot.proxmox_state import containers_of
 from corotui.cluster.phrasing import MAX_NAMES, excerpt, format_list
 from corotui.cluster.suggestions import verbatim
 from corotui.engine.cycle.model import NodeCycle, ServiceMove

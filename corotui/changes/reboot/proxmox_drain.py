@@ -7,11 +7,7 @@ nothing for a guest that no other node may run (pve-ha-manager 5.2, Manager.pm).
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
-from corotui.changes.reboot.proxmox_placement import GuestPlacement
-from corotui.changes.reboot.proxmox_plan import is_set_aside
-from corotui.changes.reboot.proxmox_rules import read_rules
-from corotui.changes.reboot.proxmox_state import (
+from corotui.changes.config.proxmox.guests import (
     HaView,
     containers_of,
     has_queued_request,
@@ -19,6 +15,10 @@ from corotui.changes.reboot.proxmox_state import (
     read_ha,
     read_running_guests,
 )
+from corotui.changes.config.proxmox.ha_placement import GuestPlacement
+from corotui.changes.config.proxmox.ha_rules import read_rules
+from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
+from corotui.changes.reboot.proxmox_plan import is_set_aside
 from corotui.changes.reboot.run import RebootRun
 from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.cycle.model import NodeCycle

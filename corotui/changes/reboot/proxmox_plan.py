@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from corotui.changes.reboot.proxmox_placement import GuestPlacement
-from corotui.changes.reboot.proxmox_rules import HaRules, read_rules
-from corotui.changes.reboot.proxmox_state import HaView, containers_of, list_guests, read_ha, read_running_guests
+from corotui.changes.config.proxmox.evacuation import HA, refuse_evacuation, refuse_unread_rules, rules_for
+from corotui.changes.config.proxmox.guests import HaView, containers_of, list_guests, read_ha, read_running_guests
+from corotui.changes.config.proxmox.ha_placement import GuestPlacement
+from corotui.changes.config.proxmox.ha_rules import HaRules
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.resets.proxmox import ArmState
@@ -17,9 +18,7 @@ from corotui.stack.replication.ceph import CephAnswer, query_ceph
 
 CEPH = "proxmox-ceph"
 GUESTS = "proxmox-guests"
-HA = "proxmox-ha"
 _SEE_STATUS = "Run `ha-manager status` on a node for details."
-_CHANGE_RULE = "Change the rule, or stop each of these guests with `ha-manager set GUEST --state stopped`."
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +64,9 @@ async def plan_guests(cycles: Sequence[NodeCycle], names: Sequence[str], shells:
     surveys = {name: found for name, found in results.ok.items() if isinstance(found, NodeGuests)}
     ha = surveys[chosen[0]].ha
     try:
-        rules = await read_rules(shells.shell(chosen[0]), ha.node.known_nodes) if ha.has_guests else HaRules()
+        rules = await rules_for(ha, shells.shell(chosen[0]))
     except WorkError as error:
-        what = f"The affinity rules of HA are unknown. {error.what.rstrip('.')}."
-        return GuestPlan(tuple(cycles), (Refusal(HA, what, chosen[0], "Check the files in /etc/pve/ha on the node."),))
+        return GuestPlan(tuple(cycles), (refuse_unread_rules(error, chosen[0]),))
     return with_guests(cycles, surveys, rules)
 
 
@@ -101,8 +99,7 @@ def with_guests(cycles: Sequence[NodeCycle], surveys: Mapping[str, NodeGuests], 
             continue
         evacuation = placement.evacuate(cycle.ha_name)
         planned[index] = replace(cycle, guests=evacuation.guests, staying_away=evacuation.staying_away)
-        if evacuation.obstacle:
-            refusals.append(Refusal(HA, f"{evacuation.obstacle}.", cycle.node, _CHANGE_RULE))
+        refusals += refuse_evacuation(evacuation, cycle.node)
     return GuestPlan(tuple(planned), tuple(refusals), tuple(_warnings(planned, rules)))
 
 

@@ -11,10 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from corotui.changes.config.plan.rejoin import predict_rejoin, predict_remaining_restarts
+from corotui.changes.config.proxmox.guests import read_ha
 from corotui.changes.reboot.model import RebootPlan
 from corotui.changes.reboot.plan_text import describe_guest_moves, describe_moves, plan_sentences, quoted_command
 from corotui.changes.reboot.planner import plan_reboot
-from corotui.changes.reboot.proxmox_state import read_ha
 from corotui.changes.reboot.record import NodeProgress, RebootRecord
 from corotui.changes.reboot.refusals import refuse_impact, refuse_missing_successors, refuse_problems
 from corotui.cluster.phrasing import format_list

@@ -8,13 +8,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from corotui.changes.config.proxmox.guests import parse_running_guests
+from corotui.changes.config.proxmox.ha_rules import read_rules
 from corotui.changes.reboot import departure, proxmox_drain
 from corotui.changes.reboot.cycle import NodeReboot
 from corotui.changes.reboot.model import RebootPlan, RebootRequest
 from corotui.changes.reboot.plan_text import plan_sentences
 from corotui.changes.reboot.proxmox_plan import CEPH, GUESTS, HA, GuestPlan, plan_guests
-from corotui.changes.reboot.proxmox_rules import read_rules
-from corotui.changes.reboot.proxmox_state import parse_running_guests
 from corotui.changes.reboot.record import NodeProgress, RebootRecord, read_reboot
 from corotui.changes.reboot.recovery import plan_reboot_recovery
 from corotui.changes.reboot.result import RebootEnd, describe_end, describe_leftovers

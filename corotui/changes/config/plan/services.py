@@ -18,6 +18,7 @@ from corotui.changes.config.plan.report import (
 from corotui.changes.config.plan.returning_data import with_data_checks
 from corotui.changes.config.plan.split_stop import with_remaining_partition
 from corotui.changes.config.proxmox.database import dropped_guests, refuse_overwrite
+from corotui.changes.config.proxmox.evacuation import with_evacuation_checks
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
@@ -68,6 +69,7 @@ async def plan_service_change(
     plan = await with_prediction(plan, shells, plan_context(plan, situation.inputs))
     plan = with_remaining_partition(plan, stack_of(situation.inputs.snapshots))
     plan = await with_data_checks(plan, shells, situation.inputs)
+    plan = await with_evacuation_checks(plan, shells)
     return await with_diagnosis(plan, shells, situation.inputs, _repaired_nodes(request))
 
 

@@ -1,4 +1,4 @@
-"""Reads what a reboot needs to know about a Proxmox VE node: the state of HA, and the guests that run there."""
+"""Reads what is needed to empty a Proxmox VE node: the state of HA, and the guests that run there."""
 
 import re
 from collections.abc import Callable, Mapping

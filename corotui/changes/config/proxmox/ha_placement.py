@@ -5,8 +5,8 @@ HA chooses among the permitted nodes by their load. A guest that does not return
 
 from collections.abc import Collection
 
-from corotui.changes.reboot.proxmox_rules import HaRules
-from corotui.changes.reboot.proxmox_state import HaView, list_guests
+from corotui.changes.config.proxmox.guests import HaView, list_guests
+from corotui.changes.config.proxmox.ha_rules import HaRules
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 
