@@ -224,10 +224,11 @@ class Examiner(Operations):
     def _read_records(self, found: Examination) -> OwnRecords:
         known = [node.view.changes for node in found.nodes]
         pending = unapproved(self.directory.path, commands_in(self.state.cluster.services))
+        keys = found.case.context.authkey_hashes() if found.case else {}
         warnings = (
             *damage_findings(known),
             *missed_change_findings(self.directory),
-            *old_key_findings(self.directory, _keys_in_use(found)),
+            *old_key_findings(self.directory, set(keys.values())),
             *unapproved_findings(pending),
         )
         records = OwnRecords(tuple(find_unfinished(self.directory, known)), warnings)
@@ -265,11 +266,3 @@ class Examiner(Operations):
                 self.report(Note(text=f"{gap_text(gap)}, so incidents may be missing.", node=name))
         for item in report.unread:
             self.report(Note(text=f"{unread_text(item)}.", node=item.node))
-
-
-def _keys_in_use(found: Examination) -> set[str]:
-    """Return the sha256 of each authkey that a node's corosync reads."""
-    if found.case is None:
-        return set()
-    context = found.case.context
-    return {key.sha256 for node in context.nodes if (key := context.authkey(node)) and key.sha256}

@@ -368,7 +368,7 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
 
     `authkey-missing`: a node has no authkey. corosync may still be running with the authkey that it loaded at startup.
     """
-    hashes = {node.name: key.sha256 for node in context.nodes if (key := context.authkey(node)) and key.sha256}
+    hashes = context.authkey_hashes()
     best = _cluster_key(hashes, context.ring.members)
     for node in context.nodes if best else ():
         others = [name for name, value in hashes.items() if value == best and name != node.name]

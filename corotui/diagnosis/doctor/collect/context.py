@@ -192,6 +192,10 @@ class DiagnosisContext:
         """Return the node's authkey file, or None if it is missing or corosync does not use the default path."""
         return node.facts.corosync.authkey if self.reads_authkey(node.name) else None
 
+    def authkey_hashes(self) -> dict[str, str]:
+        """Return the SHA-256 of the authkey that corosync reads on each node, if it is known."""
+        return {node.name: key.sha256 for node in self.nodes if (key := self.authkey(node)) and key.sha256}
+
     def resolve(self, address: str, node_name: str) -> tuple[IpAddress, ...]:
         """Return the IP addresses that an address from corosync.conf resolves to on the named node."""
         node = self.node(node_name)
