@@ -5,7 +5,7 @@ both, Pacemaker starts the node's resources elsewhere, so both have the same ref
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import DECLARED_DEAD, Severity
@@ -20,11 +20,14 @@ from corotui.engine.predict.assumptions import Assumptions
 from corotui.monitor.data_at_stake import data_at_stake
 from corotui.monitor.liveness import LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.pacemaker_checks.codes import WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataImpact
-from corotui.stack.replication.stored import query_stored, read_copies
+from corotui.stack.replication.postgresql import lacks_synchronous_standbys
+from corotui.stack.replication.repair import running_primary
+from corotui.stack.replication.stored import StoredData, query_stored, read_copies
 
 NODE_ALIVE = "node-alive"
 _POWER_LIMIT = 20.0
@@ -72,11 +75,15 @@ async def check_declaration(
 ) -> Declaration:
     """Look for signs of life of these nodes, and for data that only they may have. Changes nothing."""
     others = shells.for_nodes(name for name in shells.by_node if name not in node_ids)
-    lives, data = await asyncio.gather(
-        _check_lives(node_ids, remainder, shells, sources), _check_data(remainder, others, sources)
+    assumed = remainder.assumed
+    lives, readings = await asyncio.gather(
+        _check_lives(node_ids, remainder, shells, sources), query_stored(others, assumed.databases, assumed.all_names)
     )
+    stored = read_copies(readings)
+    data = await _check_data(remainder, stored, sources)
+    staying = [name for node, name in assumed.all_names.items() if node not in node_ids]
     refusals = [_refuse_declaration(life) for life in lives if not life.may_be_declared_dead]
-    return Declaration(tuple(refusals), (_declared_dead(lives),), data)
+    return Declaration(tuple(refusals), (_declared_dead(lives), *_hanging_writes(stored, staying)), data)
 
 
 async def _check_lives(
@@ -100,13 +107,36 @@ async def _check_lives(
     return [liveness_of(name, node_id, probes[name], survivors) for name, node_id in node_ids.items()]
 
 
-async def _check_data(remainder: Remainder, shells: Shells, sources: OtherSources) -> tuple[DataImpact, ...]:
+async def _check_data(
+    remainder: Remainder, stored: Sequence[StoredData], sources: OtherSources
+) -> tuple[DataImpact, ...]:
     stack = remainder.stack
     if stack.status is None or stack.cib is None:
         return ()
-    readings = await query_stored(shells, remainder.assumed.databases, remainder.assumed.all_names)
     history = await asyncio.to_thread(sources.read_history)
-    return tuple(data_at_stake(stack.status, stack.cib, read_copies(readings), history))
+    return tuple(data_at_stake(stack.status, stack.cib, stored, history))
+
+
+def _hanging_writes(stored: Sequence[StoredData], staying: Sequence[str]) -> Iterator[StackRisk]:
+    """Yield a warning for each database that keeps too few synchronous standbys. The agent `pgsql` adapts itself."""
+    for database in dict.fromkeys(data.database for data in stored):
+        if not database.is_paf:
+            continue
+        primary = running_primary(stored, database.resource)
+        # If the primary is among the dead nodes, any remaining instance may be promoted.
+        candidates = [primary] if primary else [data for data in stored if data.database == database]
+        lacking = []
+        for data in candidates:
+            standbys = [node for node in staying if node != data.node]
+            if lacks_synchronous_standbys(data.synchronous_names, standbys):
+                lacking.append(data.node)
+        if lacking:
+            message = (
+                f"Writes to {database.resource} on {format_list(lacking)} will hang afterwards, because "
+                "synchronous_standby_names requires more standbys than the remaining nodes have."
+            )
+            advice = f"Add a standby, or run `corotui doctor --fix {WRITES_BLOCKED}` once writes hang."
+            yield StackRisk(WRITES_BLOCKED, Severity.WARNING, message, advice)
 
 
 def _refuse_declaration(life: Liveness) -> Refusal:

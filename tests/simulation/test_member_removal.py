@@ -93,3 +93,13 @@ def test_majority_rule_is_given_up_without_fencing_only_with_a_flag(start: Start
 def test_removal_of_the_quorum_device_needs_a_flag_without_fencing(start: Start) -> None:
     driver = start(replace(LAYOUTS["unfenced"], size=2, has_quorum_device=True))
     assert "two-node-unfenced" in driver.refusal_codes("qdevice", "remove")
+
+
+@pytest.mark.parametrize(("layout", "hangs"), [("pair", True), ("promotable", False)])
+@pytest.mark.parametrize("dead", ["node1", "node2"])
+def test_removal_of_a_dead_node_announces_hanging_writes(start: Start, layout: str, dead: str, hangs: bool) -> None:
+    driver = start(replace(LAYOUTS[layout], has_data=True))
+    driver.disturb(f"node-dies:{dead}")
+    driver.settle()
+    risks = driver.plan("member", "remove", dead, "--dead", code=4)["impact"]["risks"]
+    assert ("writes-blocked" in [risk["code"] for risk in risks]) == hangs

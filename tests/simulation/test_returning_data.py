@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.simulation.data import SimulatedData
 from tests.support.simulation.driver import Start
 from tests.support.stored_data import OUTPUTS
 
@@ -71,3 +72,26 @@ def test_cold_start_of_redis_may_lose_data_only_while_a_node_is_absent(start: St
     plan = driver.plan("start")
     assert ([service["effect"] for service in plan["impact"]["services"]], plan["required_flags"]) == (["starts"], [])
     assert "data-loss" in driver.refusal_codes(*line.split())
+
+
+def test_standby_does_not_end_without_a_flag_if_the_query_of_the_data_fails(start: Start) -> None:
+    driver = start("pair")
+    driver.accept("standby node2")
+    driver.cluster.nodes["node2"].hides_data = True
+    assert driver.refusal_codes("unstandby", "node2") == ["fencing-unknown"]
+    driver.run("unstandby", "node2", "--yes", "--allow-finding", "fencing-unknown")
+
+
+@pytest.mark.parametrize(
+    ("before", "line"),
+    [("stop node2", "start node2"), ("standby node2", "unstandby node2"), ("maintenance on", "maintenance off")],
+)
+def test_each_start_of_an_instance_with_newer_data_is_announced(start: Start, before: str, line: str) -> None:
+    driver = start("pair")
+    driver.accept(before)
+    nodes = driver.cluster.nodes
+    nodes["node2"].roles.pop("db", None)
+    nodes["node1"].stored_data = OUTPUTS["running-primary"]
+    nodes["node2"].stored_data = SimulatedData(2, 0x9000000, {1: 0x800000}, is_primary=True).text()
+    warnings = driver.plan(*line.split(), "--allow-harmless")["warnings"]
+    assert [text for text in warnings if text.startswith("db on node2") and "cannot rejoin" in text]

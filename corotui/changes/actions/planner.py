@@ -20,7 +20,7 @@ from corotui.changes.actions.requests import (
 )
 from corotui.changes.actions.settings import plan_cleanup, plan_maintenance, plan_standby
 from corotui.changes.actions.target import interrupted_setback
-from corotui.changes.config.plan.returning_data import refuse_fatal_start
+from corotui.changes.config.plan.returning_data import check_starts
 from corotui.classes import dataclass
 from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
@@ -48,8 +48,8 @@ from corotui.stack.pacemaker.placement import settled_scores
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.simulation import Simulate, Simulation, simulate
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.replication.repair import fatal_starts, promoted_nodes
-from corotui.stack.replication.stored import query_stored, read_copies
+from corotui.stack.replication.repair import promoted_nodes
+from corotui.stack.replication.stored import databases_of, query_stored
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ Forecaster = Callable[[Sample, Simulate], Awaitable[Forecast]]
 async def plan_action(request: ActionRequest, situation: Situation, shells: Shells) -> ActionPlan:
     """Return the plan of an action. Raises UsageError for an unknown node or service, and the errors of `Shell.run`."""
     plan = await plan_with(partial(forecast_action, request), request, situation, shells)
-    plan = replace(plan, failed_checks=(*await _refuse_fatal_starts(plan, shells), *plan.failed_checks))
+    plan = await _with_data_checks(plan, shells)
     moving = {item.service for item in plan.impact.services if item.effect is ServiceEffect.SWITCHES_OVER}
     checks = [item for item in situation.inputs.cluster.services if item.name in moving]
     is_tested = any(item.check or item.probe or item.probe_command for item in checks)
@@ -79,14 +79,25 @@ async def plan_action(request: ActionRequest, situation: Situation, shells: Shel
     return replace(plan, configured_probe=configured_probe(checks))
 
 
-async def _refuse_fatal_starts(plan: ActionPlan, shells: Shells) -> list[Refusal]:
-    """Refuse to let Pacemaker start a database that would get its node fenced."""
+async def _with_data_checks(plan: ActionPlan, shells: Shells) -> ActionPlan:
+    """Return the plan with the checks of `start` for each database instance that Pacemaker would start."""
     assumed = plan.assumed
-    starts = {(action.resource, action.node) for action in plan.impact.actions if action.kind is ActionKind.START}
-    databases = [database for database in assumed.databases if database.resource in dict(starts)]
-    stored = read_copies(await query_stored(shells, databases, assumed.all_names))
-    fatal = fatal_starts(stored, promoted_nodes(assumed.pacemaker), [node for _, node in starts])
-    return [refuse_fatal_start(item) for item in fatal if (item.data.database.resource, item.data.node) in starts]
+    starts: dict[str, list[str]] = {}
+    for action in plan.impact.actions:
+        if action.kind is ActionKind.START:
+            starts.setdefault(action.resource, []).append(action.node)
+    databases = [database for database in assumed.databases if database.resource in starts]
+    readings = await query_stored(shells, databases, assumed.all_names)
+    for database in databases:
+        own = [reading for reading in readings if reading.database == database]
+        checks = check_starts(own, promoted_nodes(assumed.pacemaker), starts[database.resource])
+        plan = replace(
+            plan,
+            failed_checks=(*checks.refusals, *plan.failed_checks),
+            impact=replace(plan.impact, risks=(*plan.impact.risks, *checks.risks)),
+            warnings=(*plan.warnings, *checks.warnings),
+        )
+    return plan
 
 
 async def plan_with(
@@ -252,6 +263,7 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
         impact = replace(impact, rollback=Rollback.CONSTRAINT)
     commands = [line for step in steps for line in scenario_commands(step.scenario, sample.cib, time.time())]
     assumed = replace(predictor.assumptions(impact), expected_failures=failing | actual.failures, stale=actual.probes)
+    assumed = replace(assumed, databases=databases_of(sample.cib.config))  # an action can end the maintenance mode
     repairs = [f"{resource} needs a repair on {node}; see `corotui doctor`." for resource, node in sorted(failing)]
     return replace(
         plan,

@@ -1,8 +1,8 @@
 """Predicts which nodes are reset or fenced in a transition. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
+from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason
 from corotui.diagnosis.resets.model import NodeStack, Stack
 from corotui.diagnosis.resets.proxmox import WATCHDOG_TIMEOUT
 from corotui.diagnosis.resets.sbd import Sbd
@@ -21,6 +21,21 @@ def predict_resets(stack: Stack, transition: Transition) -> tuple[Reset, ...]:
     for reset in resets:
         by_node.setdefault(reset.node, reset)
     return tuple(by_node.values())
+
+
+def resetting_layers(stack: Stack, members: Collection[str]) -> tuple[Layer, ...]:
+    """Return the mechanisms that can reset a member which drops out of the membership while its daemons run."""
+    nodes = [stack.of(name) for name in members]
+    cib = stack.cib
+    fences = cib is not None and cib.is_fencing_enabled and any(node.runs_pacemaker for node in nodes)
+    is_active = {
+        Layer.FENCE_DEVICE: fences,
+        Layer.SBD_DISK: fences,
+        Layer.SBD_DISKLESS: fences or any(node.sbd and node.sbd.resets_when_unhealthy for node in nodes),
+        Layer.DLM: any(node.lockspaces for node in nodes),
+        Layer.PROXMOX_HA: True,  # the stack lists it only while a watchdog is armed
+    }
+    return tuple(layer for layer in stack.layers if is_active[layer])
 
 
 def device_outlasts_watchdog(settings: CorosyncSettings | None, sbd: Sbd) -> bool:

@@ -88,9 +88,11 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step=f"Run `corotui doctor` to see why. To accept the risk, use --allow-finding {OUTCOME_UNKNOWN}.",
             override=Override.FINDING,
         )
-    if losses := [f"{describe_data(item)}." for item in impact.data if item.may_lose_data]:
-        next_step = f"Run `corotui status` to see the replication. To accept the risk, use --allow-finding {DATA_LOSS}."
-        yield Refusal(DATA_LOSS, " ".join(losses), next_step=next_step, override=Override.FINDING)
+    if losses := [item for item in impact.data if item.may_lose_data]:
+        what = " ".join(f"{describe_data(item)}." for item in losses)
+        steps = dict.fromkeys(item.advice or "Run `corotui status` to see the replication." for item in losses)
+        next_step = f"{' '.join(steps)} To accept the risk, use --allow-finding {DATA_LOSS}."
+        yield Refusal(DATA_LOSS, what, next_step=next_step, override=Override.FINDING)
     if impact.quorum.is_lost:
         loses = "could lose" if impact.quorum.is_assumed else "would lose"
         yield Refusal(

@@ -22,6 +22,7 @@ from corotui.monitor.pacemaker_checks.placement import address_findings, misplac
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle
 from corotui.monitor.pacemaker_checks.unwatched import is_unwatched
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
+from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
@@ -107,6 +108,8 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
     role, nodes = ("promoted", resource.promoted) if resource.is_clone else ("running", resource.nodes)
     confirmed = format_list([node for node in nodes if node not in resource.unconfirmed_on])
     why = "If that is true, the instances may write to the same data."
+    if resource.is_clone:
+        why = " ".join((why, *_address_places(view, resource)))
     failures = [failure_obstacle(view, resource, failure) for failure in view.failures(resource)]
     if failures:
         why += f" In addition, {describe(failures, most=2)}."
@@ -129,6 +132,14 @@ def _active_twice(view: PacemakerView, resource: Resource) -> Finding:
         remedies=(Remedy(f"leave only one instance of {resource.name}", manual=manual),) if is_left_alone else (),
         basis=REPORTED,
     )
+
+
+def _address_places(view: PacemakerView, primary: Resource) -> Iterator[str]:
+    """Yield a sentence for each address of the primary's service. It shows which instance the clients use."""
+    for address in view.state.service_of(primary).resources:
+        if traits_of(address.agent).is_address and address.nodes:
+            verb = "reports" if address.managed else "last saw"  # nothing monitors an unmanaged address
+            yield f"Pacemaker {verb} the address {address.name} on {format_list(address.nodes, most=4)}."
 
 
 def _orphan(view: PacemakerView, resource: Resource) -> Finding:

@@ -9,6 +9,11 @@ from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 
+_LIST_ONLY_NODES = (
+    "List only the cluster's nodes in synchronous_standby_names. On the primary, the view pg_stat_replication shows "
+    "which receivers confirm commits."
+)
+
 
 class DataEffect(StrEnum):
     """What a change of the primary does to committed writes, from worst to best. The values appear in JSON."""
@@ -32,6 +37,8 @@ class DataImpact:
     effect: DataEffect
     reason: str = field(compare=False)
     """A clause, or the readiness command. It has the lag, which must not make an approved plan look changed."""
+    advice: str = field(default="", compare=False)
+    """How to remove the risk, if `status` does not show its cause."""
 
     @property
     def may_lose_data(self) -> bool:
@@ -69,7 +76,8 @@ def crash_impacts(service: str, resource: Resource, targets: Sequence[str]) -> I
         elif replica.commits_wait is None:
             yield DataImpact(service, DataEffect.UNKNOWN, f"it is unknown whether commits wait for {node}")
         elif replica.detail:
-            yield DataImpact(service, DataEffect.AT_RISK, f"commits do not wait for {node} ({replica.detail})")
+            advice = _LIST_ONLY_NODES if traits.is_postgresql else ""
+            yield DataImpact(service, DataEffect.AT_RISK, f"commits do not wait for {node} ({replica.detail})", advice)
         else:
             lag = f", and {node} is {replica.lag} behind" if replica.lag else ""
             yield DataImpact(service, DataEffect.AT_RISK, f"the replication is asynchronous{lag}")

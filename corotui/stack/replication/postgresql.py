@@ -227,10 +227,10 @@ def _with_commits(replica: Replica, primary: _Server, sender: _Sender | None, no
     candidates = {item.name for item in primary.senders if item.sync_state != "async" and item.state == "streaming"}
     # A receiver such as pg_receivewal confirms commits too, but cannot take over.
     strangers = sorted(name for name in candidates if name.lower() not in map(_sender_name, nodes))
-    if len(strangers) >= _required_standbys(primary):
+    if len(strangers) >= _required_standbys(primary.synchronous_names):
         detail = replica.detail or f"{visible_line(strangers[0])} can confirm commits in its place"
         return replace(replica, commits_wait=False, detail=detail)
-    spares = max(0, len(candidates) - _required_standbys(primary))
+    spares = max(0, len(candidates) - _required_standbys(primary.synchronous_names))
     return replace(replica, commits_wait=True, spares=spares, is_in_quorum=sender.sync_state == "quorum")
 
 
@@ -242,8 +242,14 @@ def is_synchronous_candidate(node: str, synchronous_names: str) -> bool:
     return "*" in names or _sender_name(node) in names
 
 
-def _required_standbys(primary: _Server) -> int:
-    required = _REQUIRED.match(primary.synchronous_names)
+def lacks_synchronous_standbys(synchronous_names: str, standbys: Collection[str]) -> bool:
+    """True if the standbys on these nodes are too few to confirm a commit."""
+    listed = [node for node in standbys if is_synchronous_candidate(node, synchronous_names)]
+    return bool(synchronous_names) and len(listed) < _required_standbys(synchronous_names)
+
+
+def _required_standbys(synchronous_names: str) -> int:
+    required = _REQUIRED.match(synchronous_names)
     return int(required[1]) if required else 1
 
 
@@ -263,7 +269,7 @@ def _holds_commits(reply: Reply) -> bool:
 
 def _lacks_confirmations(primary: _Server) -> bool:
     confirming = [item for item in primary.senders if item.sync_state in ("sync", "quorum") and not item.is_unconfirmed]
-    return len(confirming) < _required_standbys(primary)
+    return len(confirming) < _required_standbys(primary.synchronous_names)
 
 
 def _connections(reply: Reply) -> ReplicationPeers:

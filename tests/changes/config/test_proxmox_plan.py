@@ -17,6 +17,7 @@ from corotui.changes.config.plan.planner import make_plan
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.changes.config.proxmox.database import SAVE_DATABASE, dropped_guests
+from corotui.changes.config.proxmox.evacuation import with_evacuation_checks
 from corotui.changes.config.proxmox.plan import PUBLISH_COMMAND, direct_nodes, with_ha_resume
 from corotui.changes.config.proxmox.refusals import with_outdated_directory
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
@@ -33,6 +34,7 @@ from corotui.monitor.model import NodeView, Ring
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.pmxcfs import PmxcfsState
+from tests.support.rollout.fake_proxmox_ha import FakeGuest, FakeProxmox
 from tests.support.rollout.plan_builder import (
     CONF,
     NAMES,
@@ -396,3 +398,25 @@ async def test_key_rotation_is_refused_if_a_separate_node_would_overwrite_the_me
     plan = await key_rotation.plan_key_rotation(None, None, CONF, PROXMOX_FACTS)
     assert ("pmxcfs-diverged" in codes(plan)) is is_refused
     assert "node3" in plan.proxmox.backups
+
+
+@pytest.mark.parametrize(
+    ("settings", "stopped", "reason"),
+    [
+        ({}, "node3", ""),
+        ({"rules": "node-affinity: place\n\tnodes node3\n\tresources vm:101\n\tstrict 1\n"}, "node3", "the rule place"),
+        ({"rules": "node-affinity: place\n\tnodes node3\n\tresources vm:101\n\tstrict 1\n"}, "node2", ""),
+        ({"broken_tools": {"rules"}}, "node3", "rules of HA are unknown"),
+    ],
+)
+async def test_stop_is_refused_if_the_rules_keep_a_guest_on_the_node(settings, stopped: str, reason: str) -> None:
+    proxmox = FakeProxmox({"vm:101": FakeGuest("node3")}, **settings)
+    result = await with_evacuation_checks(service_plan(ARMED, "stop", stopped), proxmox.shells)
+    assert [reason in refusal.what for refusal in result.refusals] == ([True] if reason else [])
+
+
+@pytest.mark.parametrize(("nodes", "expected"), [(HEALTHY, []), (ARMED, ["reset"])])
+def test_reload_of_the_encryption_needs_a_flag_while_ha_is_armed(nodes, expected: list[str]) -> None:
+    result = plan(CONF.replace(b"aes256", b"aes128"), nodes)
+    assert result.reloads_encryption
+    assert codes(result) == expected

@@ -252,13 +252,15 @@ def test_end_of_a_hold_on_galera_is_a_decision() -> None:
 def test_of_two_primaries_none_is_chosen_and_hanging_writes_are_still_reported() -> None:
     both = replace(DB, promoted=("node1", "node2"), managed=False)
     config = replace(overviews.scores(1000, 1001, 990), resources={"pgsql": ResourceConfig()})
-    ring = overviews.with_services(both, VIP, POWER, cib=config).ring
+    ring = overviews.with_services(both, replace(VIP, managed=False), POWER, cib=config).ring
     second = Replica(
         ReplicaState.DIVERGED, "it runs as a second primary", source=ReplicaSource.POSTGRESQL, taken_at=NOW
     )
     answers = {"node1": second, "node2": replace(second, blocks_writes=True)}
     status = with_redundancy(ring.pacemaker, ring.cib, {("pgsql", both.serving): answers})
     ring = with_pacemaker(console_states.ring().ring, status, ring.cib)
-    assert "clients do not use" in finding_of(ring, "resource-twice").remedies[0].manual
+    twice = finding_of(ring, "resource-twice")
+    assert "clients do not use" in twice.remedies[0].manual
+    assert "Pacemaker last saw the address pg-vip on node2." in twice.why
     assert finding_of(ring, "writes-blocked")
     assert [finding for finding in ring.findings if "second primary" in finding.what] == []

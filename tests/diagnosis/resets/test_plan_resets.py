@@ -269,3 +269,24 @@ def test_fix_that_kills_corosync_resets_the_node(layers, reason):
 def test_layer_that_could_not_be_read_blocks_a_stop():
     plan = service(cluster(unreadable=(StackQuery.SBD,)), "stop", "node3")
     assert required_flags(plan) == ("--allow-finding fencing-unknown",)
+
+
+@pytest.mark.parametrize(
+    ("layers", "stops_pacemaker", "layer"),
+    [
+        ({}, False, ""),
+        ({"cib": POWER}, False, "fence device"),
+        ({"cib": POWER}, True, ""),
+        (DISKLESS, False, "diskless SBD"),
+        ({"sbd": Sbd()}, False, "diskless SBD"),
+        ({"dlm": LOCKS}, False, "DLM"),
+        ({"dlm": Dlm(())}, False, ""),
+    ],
+)
+def test_reload_of_the_encryption_is_refused_if_a_dropped_node_would_be_reset(layers, stops_pacemaker, layer):
+    nodes = cluster(**layers)
+    if stops_pacemaker:
+        nodes = {name: replace(node, stack=replace(node.stack, runs_pacemaker=False)) for name, node in nodes.items()}
+    plan = planned(CONF.replace(b"aes256", b"aes128"), nodes)
+    assert plan.reloads_encryption
+    assert [layer in refusal.what for refusal in plan.refusals if refusal.code == "reset"] == ([True] if layer else [])

@@ -5,6 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from corotui.engine.approve.overrides import impact_refusals
+from corotui.engine.predict.impact import Impact
+from corotui.stack.pacemaker.data_loss import crash_impacts
+from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.replication.client import Reply
 from corotui.stack.replication.postgresql import PAF, is_synchronous_candidate
 
@@ -158,3 +162,14 @@ def test_suspension_on_either_node_is_reported(side: str) -> None:
 )
 def test_synchronous_candidates_are_read_from_the_setting(names, is_listed):
     assert is_synchronous_candidate("node2", names) == is_listed
+
+
+def test_refusal_for_an_archiver_names_the_setting_to_change() -> None:
+    senders = RECORDED["healthy"]["node1"]["senders"]
+    archiver = senders[0] | {"name": "pg_receivewal", "sync_state": "quorum"}
+    replica = answer(source={"senders": [*senders, archiver], "synchronous_names": "ANY 1 (*)"})
+    resource = Resource("db", "ocf:heartbeat:pgsqlms", replicas={"node2": replica})
+    (refusal,) = impact_refusals(Impact(data=tuple(crash_impacts("db", resource, ["node2"]))))
+    assert "pg_receivewal" in refusal.what
+    assert "synchronous_standby_names" in refusal.next_step
+    assert "corotui status" not in refusal.next_step

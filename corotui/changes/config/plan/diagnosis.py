@@ -24,7 +24,7 @@ lazy from corotui.diagnosis.doctor.collect.context import DiagnosisContext, buil
 lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 lazy from corotui.diagnosis.incidents.live import find_incidents
 lazy from corotui.diagnosis.incidents.model import IncidentReport
-lazy from corotui.engine.predict.second_instances import refuse_running
+lazy from corotui.engine.predict.second_instances import check_running
 
 _LOG_TIMEOUT = 20.0  # seconds, as for the doctor
 
@@ -67,7 +67,9 @@ async def _with_second_instances(plan: Plan, shells: Shells, inputs: PlanInputs)
     # The end of maintenance mode checks all nodes itself.
     if not names or state is None or cib is None or state.maintenance:
         return plan
-    return replace(plan, failed_checks=(*await refuse_running(state, cib, shells, names), *plan.failed_checks))
+    found = await check_running(state, cib, shells, names)
+    warnings = (*plan.warnings, *found.warnings)
+    return replace(plan, failed_checks=(*found.refusals, *plan.failed_checks), warnings=warnings)
 
 
 def _fenceable_starts(plan: Plan, inputs: PlanInputs) -> tuple[str, ...]:

@@ -39,6 +39,9 @@ from corotui.cluster.model import Cluster
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.summary import file_mode
+from corotui.diagnosis.resets.consequences import Layer
+from corotui.diagnosis.resets.reset_text import describe_layers
+from corotui.diagnosis.resets.resets import resetting_layers
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.declaration import ONLY_NODES, OtherSources
 from corotui.engine.nodes.node_plan import ROOT_READABLE, ConfAction, KeyAction, NodePlan, ServiceAction
@@ -263,23 +266,28 @@ def _may_drop_node(inputs: PlanInputs, plan: Plan) -> bool:
     return plan.reloads_encryption and len(inputs.main_ring) > 1
 
 
-def _resets_lost_nodes(inputs: PlanInputs) -> bool:
-    cib = stack_of(inputs.snapshots).cib
-    runs_pacemaker = any(inputs.snapshots[name].pacemaker.running for name in inputs.main_ring)
-    return runs_pacemaker and cib is not None and cib.is_fencing_enabled and bool(cib.devices or cib.has_watchdog)
+def _resetting_layers(inputs: PlanInputs) -> tuple[Layer, ...]:
+    return resetting_layers(stack_of(inputs.snapshots), inputs.main_ring)
 
 
 def _encryption_refusals(inputs: PlanInputs, plan: Plan) -> Iterator[Refusal]:
-    if _may_drop_node(inputs, plan) and _resets_lost_nodes(inputs):
-        next_step = "Run `corotui stop` before the change, or use --allow-reset to proceed."
-        yield Refusal(
-            "reset", f"{_UNEVEN_SWITCH} Pacemaker would fence it.", next_step=next_step, override=Override.RESET
-        )
+    if not _may_drop_node(inputs, plan):
+        return
+    layers = _resetting_layers(inputs)
+    if not layers:
+        return
+    first = "ha-manager crm-command disarm-ha freeze" if layers == (Layer.PROXMOX_HA,) else "corotui stop"
+    yield Refusal(
+        "reset",
+        f"{_UNEVEN_SWITCH} The node could then be reset ({describe_layers(layers)}).",
+        next_step=f"Run `{first}` before the change, or use --allow-reset to proceed.",
+        override=Override.RESET,
+    )
 
 
 def _warnings(inputs: PlanInputs, plan: Plan) -> Iterator[str]:
     yield from quorum_rule_warnings(inputs)
-    if _may_drop_node(inputs, plan) and not _resets_lost_nodes(inputs):
+    if _may_drop_node(inputs, plan) and not _resetting_layers(inputs):
         yield _UNEVEN_SWITCH
     for node in plan.nodes:
         present = inputs.summary_on(node.name)

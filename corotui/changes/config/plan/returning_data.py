@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
+from corotui.classes import dataclass
+from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.impact import QuorumEffect
@@ -32,23 +34,39 @@ _SEE_REPAIR = "Run `corotui doctor`, which prints the repair."
 _SEE_DOCTOR = "Pacemaker fences a node on which it finds a crashed database. Run `corotui doctor`."
 
 
+@dataclass(frozen=True, slots=True)
+class StartChecks:
+    """What the files of the starting instances add to a plan."""
+
+    refusals: tuple[Refusal, ...]
+    risks: tuple[StackRisk, ...]
+    warnings: tuple[str, ...]
+
+
 async def with_data_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
     """Return the plan of a start with what the files of the databases add to it."""
     if not _may_promote(plan, inputs):
         return plan
     starting = _starting(plan, inputs)
     readings = await query_stored(shells, plan.assumed.databases, plan.assumed.all_names)
-    stored = read_copies(readings)
-    promoted = promoted_nodes(plan.assumed.pacemaker)
-    fatal = fatal_starts(stored, promoted, starting)
-    others = [item for item in data_problems(stored, promoted) if item.data.node in starting and item not in fatal]
-    warnings = [f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others]
-    unknowns = [unknown_impact(data.describe(), _SEE_DOCTOR) for data in unchecked_starts(readings, starting)]
-    impact = replace(plan.impact, risks=(*plan.impact.risks, *unknowns))
+    checks = check_starts(readings, promoted_nodes(plan.assumed.pacemaker), starting)
+    impact = replace(plan.impact, risks=(*plan.impact.risks, *checks.risks))
     if plan.service_change is not None and plan.service_change.quorate:
         impact = replace(impact, data=(*impact.data, *_promotion_impacts(plan, inputs, readings)))
-    refusals = (*plan.failed_checks, *map(refuse_fatal_start, fatal))
-    return replace(plan, impact=impact, warnings=(*plan.warnings, *warnings), failed_checks=refusals)
+    refusals = (*plan.failed_checks, *checks.refusals)
+    return replace(plan, impact=impact, warnings=(*plan.warnings, *checks.warnings), failed_checks=refusals)
+
+
+def check_starts(readings: Sequence[DataReading], promoted: Promoted, nodes: Sequence[str]) -> StartChecks:
+    """Return what speaks against a start of the instances on these nodes. Pure."""
+    stored = read_copies(readings)
+    fatal = fatal_starts(stored, promoted, nodes)
+    others = [item for item in data_problems(stored, promoted) if item.data.node in nodes and item not in fatal]
+    return StartChecks(
+        tuple(map(refuse_fatal_start, fatal)),
+        tuple(unknown_impact(data.describe(), _SEE_DOCTOR) for data in unchecked_starts(readings, nodes)),
+        tuple(f"{problem.reason}, so it cannot rejoin. {_SEE_REPAIR}" for problem in others),
+    )
 
 
 async def with_promotion_checks(plan: Plan, shells: Shells, inputs: PlanInputs) -> Plan:
