@@ -159,7 +159,8 @@ def _replication_states(state: Pacemaker) -> Iterator[Finding]:
     for resource in state.service_resources:
         name = resource.name
         if resource.blocks_writes:
-            what = f"Writes to {name} hang, because {format_list(resource.serving)} waits for a synchronous standby."
+            verb = "waits" if len(resource.serving) == 1 else "wait"
+            what = f"Writes to {name} hang, because {format_list(resource.serving)} {verb} for a synchronous standby."
             manual = "Bring the standby back, or correct synchronous_standby_names."
             remedy = Remedy("restore the synchronous replication", manual=manual)
             yield Finding(Severity.ERROR, WRITES_BLOCKED, what, place=name, remedies=(remedy,), basis=REPORTED)
