@@ -130,7 +130,11 @@ RISKS = [
 EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
     HealthKind.SPLIT: replace(corosync(), findings=(Finding(Severity.ERROR, SPLIT_BRAIN, "Split.", basis=SEEN),)),
     HealthKind.PARTITIONED: merge_views(
-        [NodeView(name, True, NOW, running=True, ring_id=side, members=tuple(side)) for side in ("ab", "cd") for name in side],
+        [
+            NodeView(name, True, NOW, running=True, ring_id=side, members=tuple(side))
+            for side in ("ab", "cd")
+            for name in side
+        ],
         ExpectedRing(tuple("abcd")),
     ),
     HealthKind.RESTART_LOOP: replace(corosync(), stability=Stability(NOW, restart_loops={"node3": "Pacemaker"})),

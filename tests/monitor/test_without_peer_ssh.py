@@ -17,9 +17,9 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.proxmox.ha import HaStatus
 from corotui.monitor.query import unreachable_view
 from corotui.monitor.verdict.decide import cluster_verdict
-from corotui.monitor.proxmox.ha import HaStatus
 from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
 from corotui.ssh.fanout import Shells
