@@ -13,7 +13,7 @@ from corotui.diagnosis.review.checks.sbd import sbd_findings
 from corotui.diagnosis.review.checks.workloads import workload_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import is_all_unmanaged
-from corotui.diagnosis.review.model import Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
+from corotui.diagnosis.review.model import Caveat, Component, FailureOutcome, Fate, FencingMethod, Review, SingleFailure
 from corotui.diagnosis.review.outcomes import evaluate_failure, with_decided_races
 from corotui.diagnosis.review.text import describe_failure, describe_fate
 from corotui.monitor.quorum import members_without_device
@@ -92,6 +92,9 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
     failure = outcome.failure
     node = failure.subject if failure.component is Component.NODE else None
     consequence = _consequence(outcome)
+    unknown = outcome.unknown_services
+    doubt = f"The effect on {format_list(unknown, most=4)} is unknown." if unknown else ""
+    severity = Severity.ERROR if consequence or doubt else Severity.WARNING  # unknown is not safe
     if node is not None and any(fencing.method is FencingMethod.NO_DEVICE for fencing in outcome.fencing):
         yield Finding(
             Severity.ERROR,
@@ -105,20 +108,20 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
         )
     elif failure.component is Component.LINK and (failure.lost or not failure.keeps_quorum):
         yield Finding(
-            Severity.ERROR if consequence else Severity.WARNING,
+            severity,
             "single-link",
             f"The cluster splits if link {failure.subject} fails, because no other link connects all nodes.",
-            why=consequence,
+            why=consequence or doubt,
             remedies=(_link_remedy(evidence, failure),),
             basis=SEEN,
         )
     elif not failure.keeps_quorum:
         yield Finding(
-            Severity.ERROR if consequence else Severity.WARNING,
+            severity,
             "failure-loses-quorum",
             f"The cluster loses quorum if {_subject(failure)} fails.",
             node,
-            why=consequence,
+            why=consequence or doubt,
             remedies=(_quorum_remedy(evidence),),
             basis=SEEN,
         )
@@ -139,7 +142,8 @@ def _outcome_findings(evidence: ReviewEvidence, outcome: FailureOutcome) -> Iter
 
 def _elected_takeovers(outcomes: Sequence[FailureOutcome]) -> Iterator[Finding]:
     services = (service for outcome in outcomes for service in outcome.services)
-    if names := list(dict.fromkeys(item.service for item in services if item.fate is Fate.UNKNOWN and item.caveat)):
+    unpredictable = (item for item in services if item.fate is Fate.UNKNOWN and item.caveat is Caveat.AGENT)
+    if names := list(dict.fromkeys(item.service for item in unpredictable)):
         what = f"corotui cannot predict a takeover of {format_list(names, most=4)}."
         why = "In a scale-out system, the agent decides between a local recovery and a takeover by the other site."
         yield Finding(Severity.WARNING, "review-incomplete", what, why=why, basis=SEEN)

@@ -72,6 +72,20 @@ class ReviewEvidence:
         return tuple(resource for resource in needed if resource.is_serving and not resource.orphaned)
 
     @property
+    def unknown_resources(self) -> tuple[Resource, ...]:
+        """The resources that may be running, as while Pacemaker probes them. No simulation shows their fate."""
+        status = self.stack.status
+        needed = status.needed_resources if status else ()
+        return tuple(resource for resource in needed if resource.is_unknown and not resource.orphaned)
+
+    @property
+    def lacks_status(self) -> bool:
+        """True if Pacemaker may run resources, but its query has failed, or it has no DC yet."""
+        has_resources = self.cib is not None and bool(self.cib.agents)
+        is_starting = has_resources and any(map(self.runs_pacemaker, self.ring.members))
+        return self.has_unread_resources or (self.stack.status is None and is_starting)
+
+    @property
     def has_unread_resources(self) -> bool:
         """True if Pacemaker may run resources, but no node has reported them."""
         failed = {query for node in self.stack.nodes.values() for query in node.unreadable}

@@ -107,6 +107,8 @@ class Caveat(StrEnum):
     """The former primary cannot start until an operator has repaired it."""
     NO_CURRENT_DATA = "no-current-data"
     """No standby replicates."""
+    STATE_UNKNOWN = "state-unknown"
+    """Pacemaker does not know whether the resource is running now."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +175,11 @@ class FailureOutcome:
     """The services that keep their primary, but lose a synchronous standby."""
     data: tuple[DataImpact, ...] = ()
     """What each promotion loses."""
+
+    @property
+    def unknown_services(self) -> list[str]:
+        """The resources that the failure may or may not take down."""
+        return [service.service for service in self.services if service.fate is Fate.UNKNOWN]
 
     @property
     def outages(self) -> tuple[ServiceOutcome, ...]:

@@ -52,8 +52,8 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     services = [*_proxmox_guests(evidence, failure, resets)]
     if scenario_of(evidence, failure) is not None:
         services += _services(evidence, failure, fencing, resets, simulation)
-    elif evidence.has_unread_resources and (failure.lost or not failure.keeps_quorum):
-        services.append(ServiceOutcome(UNREAD_RESOURCES, Fate.UNKNOWN, part_of=UNREAD_RESOURCES))
+    if failure.lost or not failure.keeps_quorum:
+        services += _unknown_services(evidence)
     seconds = None
     is_timed = all(lost.method is not FencingMethod.UNKNOWN for lost in fencing)
     if is_timed and any(service.node for service in services):
@@ -61,6 +61,16 @@ def evaluate_failure(evidence: ReviewEvidence, failure: SingleFailure, simulatio
     waiting = tuple(_waiting_writes(evidence, failure, services))
     data = worst_data_impacts(_data_impacts(evidence, services))
     return FailureOutcome(failure, fencing, resets, tuple(services), seconds, waiting_writes=waiting, data=data)
+
+
+def _unknown_services(evidence: ReviewEvidence) -> Iterator[ServiceOutcome]:
+    if evidence.lacks_status:
+        yield ServiceOutcome(UNREAD_RESOURCES, Fate.UNKNOWN, part_of=UNREAD_RESOURCES)
+    status = evidence.stack.status
+    for resource in evidence.unknown_resources:
+        assert status is not None
+        service = status.service_of(resource).name
+        yield ServiceOutcome(resource.name, Fate.UNKNOWN, part_of=service, caveat=Caveat.STATE_UNKNOWN)
 
 
 def first_fenced(fencings: Sequence[PredictedFencing]) -> str:

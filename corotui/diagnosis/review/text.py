@@ -176,6 +176,9 @@ def _services(outcome: FailureOutcome) -> Iterator[Phrase]:
     for service in sorted(outcome.services, key=lambda service: not service.fate.is_outage):
         groups.setdefault((service.fate, service.node, service.caveat), []).append(service.service)
     for (fate, node, caveat), names in groups.items():
+        if caveat is Caveat.STATE_UNKNOWN:
+            yield Phrase(f"unknown for {_names(names)}")
+            continue
         note = "" if caveat is None else f" ({_CAVEATS[caveat]})"
         yield Phrase(f"{describe_fate(names, fate, node)}{note}", fate.is_outage)
     if outcome.recovery_seconds is not None:

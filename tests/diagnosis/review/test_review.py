@@ -15,7 +15,7 @@ from corotui.diagnosis.review.evaluate import make_review
 from corotui.diagnosis.review.evidence import NodeFencing
 from corotui.diagnosis.review.failures import list_failures
 from corotui.diagnosis.review.model import FencingMethod
-from corotui.diagnosis.review.text import describe_failure
+from corotui.diagnosis.review.text import describe_failure, outcome_cells
 from corotui.errors import FileError
 from corotui.monitor.model import LinkView, NodeView
 from corotui.monitor.quorum import critical_members, running_rules
@@ -336,3 +336,21 @@ def test_split_of_two_nodes_is_survived_by_the_node_with_the_delay(delayed, lose
     cib = replace(POWER, devices=(FenceDevice("power", options={"pcmk_delay_base": f"{delayed}:10s"}),))
     outcomes = rows(review(cluster(2, 1, two_node=True, cib=cib)))
     assert (outcomes["link 0"].failure.lost, fates(outcomes["link 0"])) == ((loser,), fates(outcomes[loser]))
+
+
+@pytest.mark.parametrize("running", [(), (DB,)])
+def test_resource_in_an_unknown_state_is_never_not_affected(running):
+    probed = replace(Resource("web", "ocf:heartbeat:apache"), is_probed=False)
+    result = review(cluster(links=1, resources=(*running, probed)))
+    for outcome in result.outcomes:
+        assert "unknown for web" in [phrase.text for phrase in outcome_cells(outcome)[-1]]
+    errors = {finding.code for finding in result.findings if finding.severity is Severity.ERROR}
+    assert errors == {"single-link", "review-incomplete"}
+
+
+def test_resources_are_unknown_while_pacemaker_has_no_status():
+    evidence = cluster(links=1, cib=replace(POWER, agents={"db": DB.agent}))
+    nodes = {name: replace(node, status=None) for name, node in evidence.stack.nodes.items()}
+    result = review(replace(evidence, stack=Stack(nodes)))
+    assert all(outcome.unknown_services for outcome in result.outcomes)
+    assert [finding.severity for finding in result.findings if finding.code == "single-link"] == [Severity.ERROR]

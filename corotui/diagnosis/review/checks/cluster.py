@@ -20,7 +20,6 @@ _LAN_LATENCY_MS = 5.0
 """The highest latency that Proxmox VE's guide recommends (pve-docs, 2026). Other vendors give no general limit."""
 _DLM_LATENCY_MS = 2.0
 """The highest latency at which Red Hat supports DLM and GFS2 (Red Hat article 3163171)."""
-_NOT_WORKING = (ServiceState.DOWN, ServiceState.UNKNOWN)
 _MAX_TOKEN_MS = 300_000
 _LATENCY_MEMORY = 3 * 3600.0  # seconds; knet averages over 2,048 pings
 _EXCLUDE_FROM_NEEDRESTART = (
@@ -52,16 +51,20 @@ def _current_state(evidence: ReviewEvidence) -> Iterator[Finding]:
     if not evidence.ring.is_operational:
         what = "The cluster is already degraded. The review assumes one more failure."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=REPORTED)
-    omitted = [] if status is None else [item.name for item in status.services if item.state in _NOT_WORKING]
+    omitted = [] if status is None else [item.name for item in status.services if item.state is ServiceState.DOWN]
     if omitted:
         names = format_list(omitted, most=6)
-        what = f"The review omits what is already down or unknown in these services: {names}."
+        what = f"The review omits what is already down in these services: {names}."
         yield Finding(Severity.WARNING, "already-degraded", what, remedies=doctor, basis=SEEN)
     cib = evidence.stack.cib
     unclean = [] if status is None else [node.name for node in status.nodes if node.unclean]
     if unclean:
         what = f"Pacemaker is waiting for the fencing of {format_list(unclean, most=4)}."
         why = "Until then, the resources that ran there stay down. The review assumes that this fencing succeeds."
+        yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor, basis=REPORTED)
+    elif unknown := [resource.name for resource in evidence.unknown_resources]:
+        what = f"Pacemaker does not know the state of {format_list(unknown, most=6)}."
+        why = "The effect of a failure on such a resource is unknown too."
         yield Finding(Severity.ERROR, "review-incomplete", what, why=why, remedies=doctor, basis=REPORTED)
     if status is None and cib is not None and cib.agents and not evidence.has_unread_resources:
         what = "Pacemaker is stopped or has no DC yet, so the effects on its resources are unknown."
