@@ -33,6 +33,7 @@ from corotui.monitor.stability.model import NodeLoad
 from corotui.patterns import regex
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
+from corotui.ssh.timeouts import AnswerTimeout
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.recognize import grep_command, message_event
 
@@ -90,7 +91,7 @@ async def pushed_reports(
         async with shell.session(start_command(), privileged=True) as session:
             await session.write_line(node_part())
             try:
-                async with asyncio.timeout(_START_TIMEOUT):
+                async with AnswerTimeout(_START_TIMEOUT):
                     if await session.read_line() != "ready":
                         return
             except TimeoutError:
@@ -204,7 +205,7 @@ class _NodeStream:
         count = 0
         try:
             while True:
-                async with asyncio.timeout(_HEARTBEAT_TIMEOUT):
+                async with AnswerTimeout(_HEARTBEAT_TIMEOUT):
                     line = await session.read_line()
                     self._handle_line(line)
                     if line.startswith("stats."):  # a sample has dozens of these lines

@@ -45,6 +45,7 @@ from corotui.ssh.fanout import SharedAttempts, all_or_first_error
 from corotui.ssh.prompts import CachedPrompts, Secret
 from corotui.ssh.remote_script import new_sentinel, without_sentinels
 from corotui.ssh.shell import CommandResult
+from corotui.ssh.timeouts import AnswerTimeout
 
 MAX_OUTPUT = 16 << 20
 """The maximum number of bytes that a command may print before it is terminated.
@@ -141,7 +142,7 @@ class CommandRun:
     """The command as shown to the operator. Empty until the command is reported."""
     token: str = field(default_factory=new_sentinel)
     """A random word included in the start marker and the sudo prompt, so that no output matches them by chance."""
-    clock: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
+    clock: AnswerTimeout = field(default_factory=AnswerTimeout)
     """The timeout that applies first to startup and then to the command.
 
     It is paused while the operator is prompted.
@@ -702,7 +703,7 @@ def restart_clock(command: CommandRun) -> None:
 
 
 @contextmanager
-def paused(clock: asyncio.Timeout) -> Iterator[None]:
+def paused(clock: AnswerTimeout) -> Iterator[None]:
     """Pause a timeout, and resume it afterwards with the same time remaining."""
     loop = asyncio.get_running_loop()
     when = clock.when()

@@ -11,6 +11,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, is_known_error
+from corotui.log_worker import in_log_worker
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
@@ -53,7 +54,7 @@ class LogEventReader(Operations):
         shells = await self.shells.open(nodes)
         names = names_from_conf(self.state.conf, self.state.cluster.nodes)
         logs = await collect_logs(shells, since, names, timeout=_LIVE_TIMEOUT if nodes else None, purpose=Purpose.POLL)
-        return await asyncio.to_thread(logged_events, logs, since, ahead=seconds_ahead(logs))
+        return await in_log_worker(logged_events, logs, since, ahead=seconds_ahead(logs))
 
     async def try_read(self, since: float, nodes: Sequence[str] | None = None) -> LoggedEvents:
         """Like `read`, but the result is empty if no log is readable. Monitoring does not require the logs."""

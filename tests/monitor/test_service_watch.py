@@ -88,3 +88,25 @@ async def test_prediction_during_a_fencing_stays_until_that_for_the_changed_cib_
         assert watch.added_to(RING).scheduler is first
         answers.put_nowait(second)
         await until(lambda: watch.added_to(RING).scheduler is second)
+
+
+@pytest.mark.parametrize("busy", [("node2", "node3"), ("node3",)])
+async def test_slow_query_is_not_given_up_in_a_storm(monkeypatch, busy) -> None:
+    queried = []
+    may_answer = asyncio.Event()
+
+    async def query(ring, *_, started):
+        queried.append(ring.nodes[0].name)
+        await (may_answer if len(queried) == 1 else asyncio.Event()).wait()
+        return Pacemaker(PacemakerStatus.KNOWN, queried[0]), None
+
+    async with watching(monkeypatch, set()) as (watch, _):
+        monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
+        watch.signal("node2")
+        await until(lambda: queried)
+        for _ in range(40):
+            for name in busy:
+                watch.signal(name)
+            await asyncio.sleep(0.01)
+        may_answer.set()
+        await until(lambda: watch.added_to(RING).pacemaker.asked == "node2")

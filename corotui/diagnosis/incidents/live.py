@@ -26,6 +26,7 @@ from corotui.diagnosis.incidents.model import Incident, IncidentReport, Optional
 from corotui.diagnosis.incidents.quiet_period import MARGIN
 from corotui.diagnosis.incidents.verification import verify_on_nodes
 from corotui.errors import AuthenticationError, CommandStoppedError, CorotuiError, WorkError
+from corotui.log_worker import in_log_worker
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, StopRequest, cancel_on_stop, on_nodes
 from corotui.ssh.remote_script import (
@@ -104,8 +105,8 @@ async def find_incidents(
     decisions are replayed.
     """
     nodes = await _collect_nodes(shells, since, timeout, Purpose.WORK, slow_nodes or SlowNodePolicy())
-    index = await asyncio.to_thread(EventIndex, _log_set(nodes, names))
-    report = await asyncio.to_thread(analyse_index, index, since)
+    index = await in_log_worker(EventIndex, _log_set(nodes, names))
+    report = await in_log_worker(analyse_index, index, since)
     report = replace(report, unread=tuple(item for node in nodes for item in node.unread))
     if focus is None:
         return report
@@ -239,7 +240,7 @@ async def _collect(shell: Shell, age: int, seconds: float, purpose: Purpose) -> 
     ended = time.time()
     failures = parse_failures(reports, sentinel, is_secret=purpose is Purpose.SECRET)
     note_gaps(shell.node, "logs", _query_gaps(shell.node, failures))
-    found = await asyncio.to_thread(parse_output, shell.node, output, sentinel, age, failures)
+    found = await in_log_worker(parse_output, shell.node, output, sentinel, age, failures)
     assert found.clock is not None
     return replace(found, ahead=0.0 if began - 1 <= found.clock <= ended else found.clock + 0.5 - began)
 

@@ -1,6 +1,5 @@
 """Reads the journal and the log files around a moment. The nodes filter them, and limit the time and the size."""
 
-import asyncio
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import field
@@ -20,6 +19,7 @@ from corotui.diagnosis.log_context.kinds import LOGINS
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine
 from corotui.diagnosis.log_context.result import MAX_TEXT, LogExcerpt, Omission, OmissionKind, as_shown, new_lines_of
 from corotui.errors import CorotuiError
+from corotui.log_worker import in_log_worker
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
@@ -88,14 +88,14 @@ async def read_new_lines(shells: Shells, focus: LogFocus) -> LogExcerpt:
     period = focus.period(time.time())
     answers = await _query(shells, "kinds", focus, period)
     sample = LogSample(period, answers.during, answers.before)
-    return await asyncio.to_thread(new_lines_of, focus, sample, answers.omissions)
+    return await in_log_worker(new_lines_of, focus, sample, answers.omissions)
 
 
 async def read_all_lines(shells: Shells, focus: LogFocus, period: Extent) -> LogExcerpt:
     """Return the lines of a period. If there are too many, they are those nearest to the moment of the focus."""
     answers = await _query(shells, "lines", focus, period)
     ordered = sorted(answers.during, key=lambda item: item.line.at)
-    lines = await asyncio.to_thread(lambda: tuple(map(as_shown, ordered)))
+    lines = await in_log_worker(lambda: tuple(map(as_shown, ordered)))
     return LogExcerpt(focus, period, lines, len(lines), tuple(dict.fromkeys(answers.omissions)))
 
 
@@ -109,7 +109,7 @@ async def _query(shells: Shells, mode: str, focus: LogFocus, period: Extent) -> 
         if isinstance(result, CorotuiError):
             answers.omissions.append(Omission(OmissionKind.UNREAD, node, excerpt(result.what, 120).rstrip(".")))
         else:
-            await asyncio.to_thread(answers.add, node, result)
+            await in_log_worker(answers.add, node, result)
     return answers
 
 

@@ -11,6 +11,7 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
+from corotui.log_worker import in_log_worker
 from corotui.monitor.events.kinds import EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import REPLAYED_KINDS, replay
@@ -91,7 +92,7 @@ async def fill_last_gap(
             if found := await asyncio.to_thread(_gap_before, directory, since):
                 gap, before = found
                 journals = await fetch_journals(shells, _last_seen(before, gap.began))
-                return await asyncio.to_thread(_fill, directory, gap, before, journals, expected) if journals else ()
+                return await in_log_worker(_fill, directory, gap, before, journals, expected) if journals else ()
             await asyncio.sleep(1.0)
     except CorotuiError, sqlite3.Error:
         pass  # `recording` reports why the history cannot be written

@@ -5,9 +5,10 @@ One node is queried whenever any node logs that Pacemaker is working, and otherw
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
+from math import inf
 
 from corotui.cluster.events import Purpose
 from corotui.monitor.bug_log import BugLog
@@ -27,7 +28,7 @@ INTERVAL = 10.0  # seconds between two queries of a quiet cluster
 REPLICATION_INTERVAL = 6.0  # seconds between two queries of a database
 SETTLED = 3.0  # seconds without a signal after which Pacemaker's reaction counts as complete
 DEBOUNCE = 0.15  # seconds from a signal to the query; Pacemaker logs a result before it reaches the CIB
-PATIENCE = 1.0  # seconds that a query may take before a node that is known to be alive is queried instead
+PATIENCE = 1.0  # seconds that a query may take before a node that is known to be alive is queried too
 
 
 class ServiceWatch:
@@ -40,6 +41,7 @@ class ServiceWatch:
         self._signaled = asyncio.Event()
         self._ring: Ring | None = None
         self._witness = ""  # the node that signaled last, and is therefore alive
+        self._signaled_at: dict[str, float] = {}
         self._pacemaker: Pacemaker | None = None
         self._cib: CibCopy | None = None
         self._checks: PacemakerChecks | None = None
@@ -56,6 +58,7 @@ class ServiceWatch:
     def signal(self, node: str) -> None:
         """Request a query, because Pacemaker is working on a node."""
         self._witness = node
+        self._signaled_at[node] = time.monotonic()
         self._signaled.set()
 
     def added_to(self, ring: Ring) -> Ring:
@@ -135,22 +138,34 @@ class ServiceWatch:
             self._on_update()
 
     async def _refresh(self, started: PacemakerQueries | None = None) -> None:
-        """Query one node. A node that has just lost power does not answer, so a slow query moves to a better node."""
+        """Query one node. A node that has just lost power does not answer, so a slow query gets a rival on another.
+
+        The first answer counts. A slow query is not given up, because in a storm each query is slow.
+        """
         patience = max(PATIENCE, 2 * self._duration)
-        while True:
-            self._signaled.clear()
-            ring = self._by_preference()
-            query = asyncio.create_task(self._query(ring, started))
-            try:
-                await asyncio.wait([query], timeout=patience)
-                while not query.done() and self._by_preference().nodes[0].name == ring.nodes[0].name:
-                    await asyncio.wait([query], timeout=DEBOUNCE)
-                if query.done():
-                    return
-            finally:
+        queries: dict[str, asyncio.Task[None]] = {}
+        self._signaled.clear()
+        try:
+            while not any(query.done() for query in queries.values()):
+                ring = self._by_preference()
+                timeout = DEBOUNCE
+                if ring.nodes[0].name not in queries and not self._has_live_node(queries, patience):
+                    timeout = patience * 2 ** len(queries)
+                    queries[ring.nodes[0].name] = asyncio.create_task(self._query(ring, started))
+                    started = None
+                await asyncio.wait(queries.values(), timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for query in queries.values():
+                query.cancel()
+            for query in queries.values():
                 await _end(query)
-            patience *= 2
-            started = None
+
+    def _has_live_node(self, names: Collection[str], seconds: float) -> bool:
+        """True if one of these nodes is a member, and has signaled in the last seconds."""
+        assert self._ring is not None
+        members = [view.name for view in self._ring.nodes if view.is_responding and view.name in self._ring.members]
+        since = time.monotonic() - seconds
+        return any(self._signaled_at.get(name, -inf) > since for name in names if name in members)
 
     def _by_preference(self) -> Ring:
         """Return the cluster state with the node that is most likely to answer first."""
